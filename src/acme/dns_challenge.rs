@@ -20,7 +20,7 @@ mod zone;
 #[cfg(test)]
 mod tests;
 
-pub use self::funnel::{BasisSource, FunnelNames, FunnelPublisher};
+pub use self::funnel::{FunnelNames, FunnelPublisher, NetmapInputSource};
 pub use self::metrics::DnsMetrics;
 pub use self::name_server::NameServer;
 pub use self::provider::{AddressUpdate, Provider, ProviderError, TxtRecord};

@@ -131,16 +131,16 @@ async fn get(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<AccessRequestJso
 }
 
 async fn respond(call: &Call, id: u64) -> ApiResult<AccessRequestJson> {
-    let basis = call.basis().await?;
-    let view = View::new(call, &basis.state).await?;
-    let found = basis.state.access_request(id).and_then(|request| view.show(request));
+    let input = call.netmap_input().await?;
+    let view = View::new(call, &input.state).await?;
+    let found = input.state.access_request(id).and_then(|request| view.show(request));
     let missing =
         || ApiError::not_found(format!("there is no access request {id}: see `access list`"));
     let mut json = found.ok_or_else(missing)?;
-    let basis = Arc::clone(&basis);
+    let input = Arc::clone(&input);
     if json.can_decide
         && json.state != RequestState::Denied
-        && run_blocking(move || basis.connections_can_outlast(id)).await?
+        && run_blocking(move || input.connections_can_outlast(id)).await?
     {
         json.warnings.push(CONNECTIONS_CAN_LAST.to_owned());
     }

@@ -41,9 +41,9 @@ async fn list_posture(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<ListRes
 }
 
 async fn list(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<ListResponse> {
-    let basis = call.basis().await?;
-    let node = find(&basis.state, &id)?;
-    let mut by_policy = basis.engine.attributes(node.id);
+    let input = call.netmap_input().await?;
+    let node = find(&input.state, &id)?;
+    let mut by_policy = input.engine.attributes(node.id);
     by_policy.retain(|name, _| !node.attributes.has_capability(name));
     let values = by_policy.iter().map(|(name, values)| (name.as_str(), values.clone().into()));
     let mut response = ListResponse::default();

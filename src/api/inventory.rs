@@ -61,9 +61,9 @@ async fn connection(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Connectio
 }
 
 async fn funnel(call: Call, _: Path<0>, _: NoBody) -> ApiResult<FunnelResponse> {
-    let basis = call.basis().await?;
-    let node_ids = basis.funnel_nodes().map(|node| node.id.to_string()).collect();
-    let problems = basis
+    let input = call.netmap_input().await?;
+    let node_ids = input.funnel_nodes().map(|node| node.id.to_string()).collect();
+    let problems = input
         .funnel_problems()
         .map(|(id, problem)| FunnelProblemJson {
             node_id: id.to_string(),

@@ -10,7 +10,7 @@ use hydrascale_api_types::member::{self as endpoints, Destination, OwnNode, OwnN
 use hydrascale_api_types::{Empty, NoBody};
 use hydrascale_cluster::ProposeError;
 use hydrascale_machine::{Bug, is_planted};
-use hydrascale_netmap::Basis;
+use hydrascale_netmap::NetmapInput;
 use hydrascale_netmap::dns::{node_name, service_name};
 use hydrascale_policy::explain::FailedPosture;
 use hydrascale_proto::state::v1::{DeleteNode, RefusalCode, RenameNode};
@@ -40,10 +40,10 @@ pub(super) fn routes() -> Routes {
 }
 
 async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<OwnNodes> {
-    let basis = call.basis().await?;
+    let input = call.netmap_input().await?;
     let config = call.streams().config();
     let now = call.now();
-    let state = &basis.state;
+    let state = &input.state;
     let nodes = state.nodes_by_user(call.caller().person()?.id).map(|node| OwnNode {
         id: node.id.to_string(),
         name: node.given_name.clone(),
@@ -53,7 +53,7 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<OwnNodes> {
         online: state.is_connected(node),
         last_seen: state.last_connected(node),
         expiry: node.expires_at,
-        problems: problems(&basis, node, now),
+        problems: problems(&input, node, now),
     });
     Ok(OwnNodes { nodes: nodes.collect(), login_server: call.server_url().to_owned() })
 }
@@ -62,7 +62,7 @@ fn dns_name(node: &Node, base_domain: &str) -> String {
     node_name(node, base_domain).trim_end_matches('.').to_owned()
 }
 
-fn problems(basis: &Basis, node: &Node, now: Timestamp) -> Vec<String> {
+fn problems(input: &NetmapInput, node: &Node, now: Timestamp) -> Vec<String> {
     let is_expired = node.is_expired(now);
     let is_expiring = !is_expired && node.is_expired(now.saturating_add(EXPIRY_NOTICE));
     let causes = [
@@ -70,12 +70,12 @@ fn problems(basis: &Basis, node: &Node, now: Timestamp) -> Vec<String> {
         (is_expiring, "Its key expires within a week. Log in again on the node to renew it."),
         (node.awaits_approval, "It waits for approval. Ask an administrator."),
         (
-            basis.state.lock().locks_out(node),
+            input.state.lock().locks_out(node),
             "Tailnet Lock keeps it out. Ask an administrator to sign it.",
         ),
     ];
     let known = causes.into_iter().filter(|cause| cause.0).map(|cause| cause.1.to_owned());
-    let postures = basis.engine.failed_postures(node.id);
+    let postures = input.engine.failed_postures(node.id);
     known.chain(postures.iter().map(posture_problem)).collect()
 }
 
@@ -90,7 +90,7 @@ fn posture_problem(posture: &FailedPosture) -> String {
 
 async fn reachable(call: Call, _: Path<0>, _: NoBody) -> ApiResult<Reachable> {
     let params = call.params()?;
-    let basis = call.basis().await?;
+    let input = call.netmap_input().await?;
     let config = call.streams().config();
     let now = call.now();
     let user = call.caller().person()?.id;
@@ -98,16 +98,16 @@ async fn reachable(call: Call, _: Path<0>, _: NoBody) -> ApiResult<Reachable> {
     let list = run_blocking(move || {
         let domain = &config.dns.base_domain;
         let services =
-            basis.services_reached_by(user, now).into_iter().map(|service| Destination {
+            input.services_reached_by(user, now).into_iter().map(|service| Destination {
                 name: service.name.clone(),
                 dns_name: service_name(service, domain),
                 online: None,
                 ports: service.ports.clone(),
             });
-        let nodes = basis.nodes_reached_by(user, now).into_iter().map(|node| Destination {
+        let nodes = input.nodes_reached_by(user, now).into_iter().map(|node| Destination {
             name: node.given_name.clone(),
             dns_name: dns_name(node, domain),
-            online: Some(basis.state.is_connected(node)),
+            online: Some(input.state.is_connected(node)),
             ports: Vec::new(),
         });
         let mut found =

@@ -72,16 +72,17 @@ pub(super) async fn query_feature(session: &Session, body: RecvStream) -> Result
 
 /// Returns the reason why a node cannot use Funnel; empty if it can.
 async fn funnel_obstacle(session: &Session, node: NodeId) -> Result<&'static str, Reply> {
-    // The client decides by its netmap, so the newest basis of this replica is recent enough.
-    let basis = session
+    // The client decides by its netmap, so the newest netmap input of this replica is recent
+    // enough.
+    let input = session
         .control
         .streams()
-        .basis_at(0)
+        .netmap_input_at(0)
         .await
         .ok_or_else(|| Reply::unavailable("this replica is stopping"))?;
-    Ok(if !basis.engine.has_ingress_tags() {
+    Ok(if !input.engine.has_ingress_tags() {
         NO_INGRESS
-    } else if !basis.engine.attributes(node).contains_key(FUNNEL) {
+    } else if !input.engine.attributes(node).contains_key(FUNNEL) {
         NO_FUNNEL
     } else {
         ""

@@ -112,12 +112,12 @@ impl Handler<'_> {
             }
         }
         let (index, _) = control.cluster().changed();
-        let basis = control
+        let input = control
             .streams()
-            .basis_at(index)
+            .netmap_input_at(index)
             .await
             .ok_or_else(|| Reply::unavailable("this replica is stopping"))?;
-        Ok(LocalState { basis, is_fresh })
+        Ok(LocalState { input, is_fresh })
     }
 
     /// Starts a check and returns the address at which the client waits for it.

@@ -35,7 +35,7 @@ use std::future::pending;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use hydrascale_netmap::{Basis, KeepAlive, NetmapConfig};
+use hydrascale_netmap::{KeepAlive, NetmapConfig, NetmapInput};
 use hydrascale_state::State;
 use hydrascale_types::Timestamp;
 use parking_lot::Mutex;
@@ -208,14 +208,14 @@ impl MapStreams {
     }
 
     /// Returns the newest input of netmaps, without waiting for the latest changes.
-    pub fn newest_basis(&self) -> Arc<Basis> {
-        self.inner.context.feed.basis()
+    pub fn newest_netmap_input(&self) -> Arc<NetmapInput> {
+        self.inner.context.feed.netmap_input()
     }
 
     /// Returns the input of netmaps as of this log index of a change or later; `None` when the
     /// replica stops.
-    pub async fn basis_at(&self, index: u64) -> Option<Arc<Basis>> {
-        self.inner.context.feed.basis_at(index).await
+    pub async fn netmap_input_at(&self, index: u64) -> Option<Arc<NetmapInput>> {
+        self.inner.context.feed.netmap_input_at(index).await
     }
 
     /// Resolves when clients should move to other replicas.

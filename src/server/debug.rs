@@ -119,16 +119,16 @@ async fn show(
     let turn = timeout(WAIT_MAX, async {
         let slot = Arc::clone(&sources.rendering).acquire_owned().await.ok()?;
         let (index, _) = sources.cluster.changed();
-        Some((slot, sources.streams.basis_at(index).await?))
+        Some((slot, sources.streams.netmap_input_at(index).await?))
     });
-    let Ok(Some((slot, basis))) = turn.await else {
+    let Ok(Some((slot, input))) = turn.await else {
         let wait = [(RETRY_AFTER, retry_after(WAIT_MAX, rand::random()))];
         let text = "this replica is busy or stopping; try again\n";
         return (StatusCode::SERVICE_UNAVAILABLE, wait, text).into_response();
     };
     let accept = headers.get(ACCEPT).and_then(|header| header.to_str().ok());
     let view = View {
-        basis,
+        input,
         config: sources.config.get(),
         now: sources.cluster.now(),
         selection,

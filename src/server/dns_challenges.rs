@@ -19,9 +19,9 @@ pub(super) fn funnel_names(streams: &MapStreams, addresses: &BTreeSet<IpAddr>) -
     FunnelNames {
         base_domain,
         addresses: addresses.clone(),
-        basis_at: Arc::new(move |index| {
+        netmap_input_at: Arc::new(move |index| {
             let streams = streams.clone();
-            Box::pin(async move { streams.basis_at(index).await })
+            Box::pin(async move { streams.netmap_input_at(index).await })
         }),
     }
 }

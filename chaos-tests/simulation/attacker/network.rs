@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use hydrascale_netmap::testing::client::Client;
 use hydrascale_netmap::testing::full_map;
-use hydrascale_netmap::{Basis, Encoding};
+use hydrascale_netmap::{Encoding, NetmapInput};
 use hydrascale_state::{Node, State};
 use hydrascale_types::tailcfg::{self, FilterRule};
 use hydrascale_types::{NodeId, Timestamp};
@@ -38,10 +38,10 @@ pub(super) struct Network {
 
 impl Network {
     pub(super) fn of(state: &State, now: Timestamp) -> Self {
-        let basis = Arc::new(Basis::of(0, Arc::new(state.clone())));
+        let input = Arc::new(NetmapInput::of(0, Arc::new(state.clone())));
         let mut client = Client::default();
-        client.take(full_map(&basis, &config(), OBSERVER, now, Encoding::Raw));
-        let funnels = basis.funnel_nodes().map(|node| node.id).collect();
+        client.take(full_map(&input, &config(), OBSERVER, now, Encoding::Raw));
+        let funnels = input.funnel_nodes().map(|node| node.id).collect();
         Self { client, funnels }
     }
 

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_netmap::Basis;
+use hydrascale_netmap::NetmapInput;
 use hydrascale_state::State;
 use hydrascale_types::Timestamp;
 use parking_lot::Mutex;
@@ -14,19 +14,19 @@ use parking_lot::Mutex;
 use super::netmap::{Netmap, Viewer};
 use crate::cluster::{Replicas, world};
 
-/// Number of bases that are kept: several clients ask for the same recent states.
-const BASES_KEPT: usize = 64;
+/// Number of netmap inputs that are kept: several clients ask for the same recent states.
+const INPUTS_KEPT: usize = 64;
 
 /// View of the ledger.
 pub(super) struct Committed {
     replicas: Arc<Replicas>,
     /// Computed from their state alone, whereas a replica derives each from the previous one.
-    bases: Mutex<BTreeMap<u64, Arc<Basis>>>,
+    inputs: Mutex<BTreeMap<u64, Arc<NetmapInput>>>,
 }
 
 impl Committed {
     pub(super) fn new(replicas: Arc<Replicas>) -> Self {
-        Self { replicas, bases: Mutex::default() }
+        Self { replicas, inputs: Mutex::default() }
     }
 
     pub(super) fn newest(&self) -> (u64, Arc<State>) {
@@ -58,7 +58,7 @@ impl Committed {
 
     /// Returns the full map of a viewer; `None` if the state lacks its node or its key.
     pub(super) fn netmap(&self, index: u64, state: &Arc<State>, viewer: Viewer) -> Option<Netmap> {
-        let netmap = Netmap::of(&self.basis(index, state), viewer, announced(state))?;
+        let netmap = Netmap::of(&self.netmap_input(index, state), viewer, announced(state))?;
         if let Err(wrong) = netmap.check_access(state) {
             world::violation(format!("access: at index {index}, {wrong}"));
         }
@@ -79,21 +79,21 @@ impl Committed {
         };
         let ended = states.iter().flat_map(move |(index, state)| {
             iter::successors(after_next_end(state), after_next_end).map(move |later| {
-                let basis = Arc::new(Basis::of(*index, later));
-                Netmap::of(&basis, viewer, announced(state))
+                let input = Arc::new(NetmapInput::of(*index, later));
+                Netmap::of(&input, viewer, announced(state))
             })
         });
         let committed = states.iter().map(move |(index, state)| self.netmap(*index, state, viewer));
         committed.chain(ended)
     }
 
-    fn basis(&self, index: u64, state: &Arc<State>) -> Arc<Basis> {
-        let mut bases = self.bases.lock();
-        if bases.len() > BASES_KEPT {
-            bases.pop_first();
+    fn netmap_input(&self, index: u64, state: &Arc<State>) -> Arc<NetmapInput> {
+        let mut inputs = self.inputs.lock();
+        if inputs.len() > INPUTS_KEPT {
+            inputs.pop_first();
         }
-        let compute = || Arc::new(Basis::of(index, Arc::clone(state)));
-        Arc::clone(bases.entry(index).or_insert_with(compute))
+        let compute = || Arc::new(NetmapInput::of(index, Arc::clone(state)));
+        Arc::clone(inputs.entry(index).or_insert_with(compute))
     }
 }
 

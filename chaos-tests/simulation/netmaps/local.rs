@@ -12,7 +12,7 @@ use hydrascale_generator::Generator;
 use hydrascale_machine::{Bug, plant};
 use hydrascale_net::blocking;
 use hydrascale_net::clock::block_on_paused;
-use hydrascale_netmap::Basis;
+use hydrascale_netmap::NetmapInput;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::State;
@@ -112,15 +112,15 @@ impl Replica {
         sleep(DELIVERY).await;
         let index = self.cluster.applied_index();
         let state = self.cluster.state();
-        let basis = Arc::new(Basis::of(index, state));
+        let input = Arc::new(NetmapInput::of(index, state));
         let mut grants = 0;
         for (id, mut stream) in std::mem::take(&mut self.streams) {
-            let expected = Netmap::of(&basis, stream.netmap.viewer, self.cluster.now());
+            let expected = Netmap::of(&input, stream.netmap.viewer, self.cluster.now());
             if !stream.read().await {
                 continue;
             }
             stream.netmap.compare(expected.as_ref(), Paths::Compared)?;
-            stream.netmap.check_access(&basis.state)?;
+            stream.netmap.check_access(&input.state)?;
             grants += stream.netmap.grants().len();
             self.streams.insert(id, stream);
         }

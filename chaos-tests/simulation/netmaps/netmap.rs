@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hydrascale_netmap::testing::client::Client;
 use hydrascale_netmap::testing::full_map;
-use hydrascale_netmap::{Basis, Encoding, FullMapBuilder};
+use hydrascale_netmap::{Encoding, FullMapBuilder, NetmapInput};
 use hydrascale_state::State;
 use hydrascale_types::tailcfg::{FilterRule, MapResponse, Node, SshRule, TkaInfo};
 use hydrascale_types::{MachineKey, NodeId, NodeKey, RegionId, Timestamp};
@@ -61,13 +61,13 @@ impl Netmap {
     }
 
     /// Returns the full map of a viewer; `None` if the state lacks its node or its key.
-    pub(super) fn of(basis: &Arc<Basis>, viewer: Viewer, now: Timestamp) -> Option<Self> {
-        let node = basis.state.node(viewer.id).filter(|node| node.node_key == viewer.node_key)?;
-        let builder = FullMapBuilder::new(Arc::clone(basis), now);
+    pub(super) fn of(input: &Arc<NetmapInput>, viewer: Viewer, now: Timestamp) -> Option<Self> {
+        let node = input.state.node(viewer.id).filter(|node| node.node_key == viewer.node_key)?;
+        let builder = FullMapBuilder::new(Arc::clone(input), now);
         let mut netmap = Self::new(viewer);
         netmap.take(match builder.is_expired(node) {
             true => builder.expired_message(&config(), node),
-            false => full_map(basis, &config(), viewer.id, now, Encoding::Raw),
+            false => full_map(input, &config(), viewer.id, now, Encoding::Raw),
         });
         Some(netmap)
     }

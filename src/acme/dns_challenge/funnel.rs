@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use hydrascale_cluster::{Alarm, Cluster, ProposeError, ReadError};
-use hydrascale_netmap::Basis;
+use hydrascale_netmap::NetmapInput;
 use hydrascale_proto::state::v1::SetFunnelRecords;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_runtime::timers::next_tick;
@@ -26,7 +26,8 @@ pub(super) const ALARM: &str = "Funnel records";
 
 /// Function that returns the input of netmaps as of a log index of a change or later; `None` when
 /// the replica stops.
-pub type BasisSource = Arc<dyn Fn(u64) -> BoxFuture<'static, Option<Arc<Basis>>> + Send + Sync>;
+pub type NetmapInputSource =
+    Arc<dyn Fn(u64) -> BoxFuture<'static, Option<Arc<NetmapInput>>> + Send + Sync>;
 
 /// Names with Funnel on, and the addresses to which they point.
 #[derive(Clone)]
@@ -36,18 +37,18 @@ pub struct FunnelNames {
     /// Public addresses of the ingresses; empty = no name is published.
     pub addresses: BTreeSet<IpAddr>,
     /// Source of the nodes with Funnel on.
-    pub basis_at: BasisSource,
+    pub netmap_input_at: NetmapInputSource,
 }
 
 impl FunnelNames {
     /// Returns true if a name, in lower case and without a final dot, is published.
-    pub(super) fn contains(&self, basis: &Basis, name: &str) -> bool {
+    pub(super) fn contains(&self, input: &NetmapInput, name: &str) -> bool {
         let (label, domain) = name.split_once('.').unwrap_or_default();
-        domain == self.base_domain && basis.funnel_nodes().any(|node| node.given_name == label)
+        domain == self.base_domain && input.funnel_nodes().any(|node| node.given_name == label)
     }
 
-    fn all(&self, basis: &Basis) -> BTreeSet<String> {
-        let nodes = basis.funnel_nodes().filter(|_| !self.addresses.is_empty());
+    fn all(&self, input: &NetmapInput) -> BTreeSet<String> {
+        let nodes = input.funnel_nodes().filter(|_| !self.addresses.is_empty());
         nodes.map(|node| format!("{}.{}", node.given_name, self.base_domain)).collect()
     }
 }
@@ -117,8 +118,8 @@ impl FunnelPublisher {
         if std::mem::replace(&mut self.term, term) != term {
             self.confirmed.clear();
         }
-        let basis = self.basis().await?;
-        let wanted = self.names.all(&basis);
+        let input = self.netmap_input().await?;
+        let wanted = self.names.all(&input);
         self.confirmed.retain(|name| wanted.contains(name));
         let state = self.cluster.state();
         let withdrawn = state.funnel_record_names().filter(|name| !wanted.contains(*name));
@@ -151,7 +152,7 @@ impl FunnelPublisher {
     async fn update(&mut self, name: &str) -> Result<(), SyncError> {
         self.confirmed.remove(name);
         let stored = self.cluster.linearizable().await?.funnel_records(name).clone();
-        let is_wanted = self.names.contains(&*self.basis().await?, name);
+        let is_wanted = self.names.contains(&*self.netmap_input().await?, name);
         if !self.cluster.leads() {
             return Err(SyncError::NotLeader);
         }
@@ -177,10 +178,10 @@ impl FunnelPublisher {
         Ok(())
     }
 
-    async fn basis(&self) -> Result<Arc<Basis>, SyncError> {
+    async fn netmap_input(&self) -> Result<Arc<NetmapInput>, SyncError> {
         let (index, _) = self.cluster.changed();
-        let basis = (self.names.basis_at)(index).await;
-        basis.ok_or(SyncError::NotLeader)
+        let input = (self.names.netmap_input_at)(index).await;
+        input.ok_or(SyncError::NotLeader)
     }
 
     async fn store(&self, name: &str, addresses: &BTreeSet<IpAddr>) -> Result<(), ProposeError> {

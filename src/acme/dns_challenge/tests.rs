@@ -13,7 +13,7 @@ use hickory_proto::rr::{Name, RecordType, TSigner};
 use hydrascale_cluster::testing::{Start as _, Tailnet, op};
 use hydrascale_cluster::{Cluster, LocalControl};
 use hydrascale_config::{BuiltinDnsConfig, HostPort, Rfc2136Config};
-use hydrascale_netmap::Basis;
+use hydrascale_netmap::NetmapInput;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_types::{NodeId, ReplicaId, Timestamp};
 use parking_lot::Mutex;
@@ -235,9 +235,9 @@ fn funnel_names(cluster: &Cluster, addresses: &[&str]) -> FunnelNames {
     FunnelNames {
         base_domain: "tn.example".to_owned(),
         addresses: addresses.iter().map(|address| address.parse().unwrap()).collect(),
-        basis_at: Arc::new(move |_| {
+        netmap_input_at: Arc::new(move |_| {
             let (index, state) = cluster.changed();
-            Box::pin(ready(Some(Arc::new(Basis::of(index, state)))))
+            Box::pin(ready(Some(Arc::new(NetmapInput::of(index, state)))))
         }),
     }
 }

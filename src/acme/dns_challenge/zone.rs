@@ -185,12 +185,12 @@ impl Zone {
         let is_usable = self.cluster.has_caught_up()
             && self.cluster.halted().is_none()
             && self.cluster.state_age() <= STATE_AGE_MAX;
-        let newest = timeout(READ_TIMEOUT, (self.funnel.basis_at)(self.cluster.changed().0));
-        let Some(basis) = newest.await.ok().flatten().filter(|_| is_usable) else {
+        let newest = timeout(READ_TIMEOUT, (self.funnel.netmap_input_at)(self.cluster.changed().0));
+        let Some(input) = newest.await.ok().flatten().filter(|_| is_usable) else {
             self.metrics.query_failures.inc();
             return Err(ResponseCode::ServFail);
         };
-        if !self.funnel.contains(&basis, &to_text(name)) {
+        if !self.funnel.contains(&input, &to_text(name)) {
             return Ok(Vec::new());
         }
         let addresses = self.funnel.addresses.iter();

@@ -7,7 +7,7 @@ use hydrascale_api_types::cluster::{ClusterHistory, ClusterReport};
 use hydrascale_cluster::ProposeError;
 use hydrascale_config::{OidcConfig, PolicyMode};
 use hydrascale_maps::map_stream::MapStreams;
-use hydrascale_netmap::Basis;
+use hydrascale_netmap::NetmapInput;
 use hydrascale_policy::{Owner, ParsedPolicy};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AddressPools, SetPolicy};
@@ -30,11 +30,11 @@ impl Call {
     }
 
     /// Returns the newest state with its compiled policy.
-    pub(crate) async fn basis(&self) -> ApiResult<Arc<Basis>> {
+    pub(crate) async fn netmap_input(&self) -> ApiResult<Arc<NetmapInput>> {
         let (index, _) = self.api.cluster.changed();
         let stops =
             || ApiError::new(ErrorKind::Unavailable, "this replica is stopping; use another");
-        self.api.streams.basis_at(index).await.ok_or_else(stops)
+        self.api.streams.netmap_input_at(index).await.ok_or_else(stops)
     }
 
     /// Returns the cluster time.

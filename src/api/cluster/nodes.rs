@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 
 use hydrascale_api_types::cluster::ClusterReport;
 use hydrascale_maps::map_stream::MapStreams;
-use hydrascale_netmap::Basis;
+use hydrascale_netmap::NetmapInput;
 use hydrascale_types::{Finding, FindingCode};
 
 /// Maximum number of nodes that are named for one kind of problem.
 const NODES_MAX: usize = 10;
 
 pub(super) fn add_findings(report: &mut ClusterReport, streams: &MapStreams) {
-    let basis = streams.newest_basis();
+    let input = streams.newest_netmap_input();
     let config = streams.config();
-    for (node, value) in basis.refused_netmaps(&config.dns).take(NODES_MAX) {
+    for (node, value) in input.refused_netmaps(&config.dns).take(NODES_MAX) {
         let problem = format!(
             "node {} ({}) runs Tailscale's Rust client, which refuses its netmap, because \
              {value}",
@@ -22,16 +22,16 @@ pub(super) fn add_findings(report: &mut ClusterReport, streams: &MapStreams) {
         let subject = format!("node {}", node.id);
         report.add_findings([Finding::new(FindingCode::NetmapRefused, subject, problem)]);
     }
-    add_funnel_problems(report, &basis);
+    add_funnel_problems(report, &input);
 }
 
 /// Adds one line for each kind of problem. That of a single node is only a notice: any user can turn
 /// Funnel on, and only that user can turn it off.
-fn add_funnel_problems(report: &mut ClusterReport, basis: &Basis) {
+fn add_funnel_problems(report: &mut ClusterReport, input: &NetmapInput) {
     let mut by_problem: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (id, problem) in basis.funnel_problems() {
+    for (id, problem) in input.funnel_problems() {
         let nodes = by_problem.entry(problem).or_default();
-        nodes.extend(basis.state.node(id));
+        nodes.extend(input.state.node(id));
     }
     for (problem, nodes) in by_problem {
         let names = nodes.iter().take(NODES_MAX);

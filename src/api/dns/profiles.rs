@@ -103,16 +103,16 @@ async fn delete(call: Call, [target]: Path<1>, _: NoBody) -> ApiResult<Empty> {
 /// Returns the settings that the netmap of the node has.
 async fn of_node(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<NodeDns> {
     call.caller().require(Rights::read(Area::Devices), "reading the DNS settings of a node")?;
-    let basis = call.basis().await?;
-    let node = find(&basis.state, &id)?;
-    let now = basis.state.effective_now(call.now());
-    let attributes = basis.engine.attributes(node.id);
-    let dns = basis.dns_config(&call.streams().config().dns, node, &attributes, now);
+    let input = call.netmap_input().await?;
+    let node = find(&input.state, &id)?;
+    let now = input.state.effective_now(call.now());
+    let attributes = input.engine.attributes(node.id);
+    let dns = input.dns_config(&call.streams().config().dns, node, &attributes, now);
     let mut records: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for record in dns.extra_records {
         records.entry(record.name).or_default().push(record.value);
     }
-    let profiles = profiles_of(&basis.state, &basis.engine, node).into_iter();
+    let profiles = profiles_of(&input.state, &input.engine, node).into_iter();
     let routes = dns.routes.into_iter().flatten();
     Ok(NodeDns {
         has_access: node.has_access(now),

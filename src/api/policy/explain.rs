@@ -15,11 +15,11 @@ pub(super) async fn explain(call: Call, _: Path<0>, _: NoBody) -> ApiResult<Expl
     let params = call.params()?;
     let text = |name| params.text(name).unwrap_or_default();
     let question = Question::parse(text("src"), text("dst"), params.text("proto"))?;
-    let basis = call.basis().await?;
+    let input = call.netmap_input().await?;
     let config = call.streams().config();
     let now = call.now();
     // Evaluating all rules may take longer than other requests should wait.
-    let explain = move || hydrascale_netmap::explain::explain(&basis, &config, &question, now);
+    let explain = move || hydrascale_netmap::explain::explain(&input, &config, &question, now);
     let mut explanation = run_blocking(explain).await??;
     if !call.caller().rights().covers(Rights::read(Area::Posture)) {
         explanation.hide_posture_values();

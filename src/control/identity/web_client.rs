@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
-use hydrascale_netmap::Basis;
+use hydrascale_netmap::NetmapInput;
 use hydrascale_proto::state::v1::StartWebClientCheck;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::secret::AuthId;
@@ -56,9 +56,9 @@ struct SignIn<'a> {
 impl SignIn<'_> {
     async fn start(&self) -> Result<Reply, Reply> {
         let control = &self.session.control;
-        let basis = self.authorize().await?;
+        let input = self.authorize().await?;
         limit_rate(control, self.dst)?;
-        if basis.state.web_client_limit(self.src, self.dst).is_some() {
+        if input.state.web_client_limit(self.src, self.dst).is_some() {
             control.metrics().limit_hit(Limit::PendingSshChecks);
             let reason = "too many sign-ins and SSH logins wait for approval";
             return Err(Reply::too_many(reason, PENDING_RETRY_S));
@@ -93,8 +93,8 @@ impl SignIn<'_> {
     }
 
     async fn decision(&self, auth_id: &AuthId) -> Result<Option<bool>, Reply> {
-        let basis = self.authorize().await?;
-        let check = basis.state.ssh_check(auth_id.as_str()).filter(|check| {
+        let input = self.authorize().await?;
+        let check = input.state.ssh_check(auth_id.as_str()).filter(|check| {
             check.is_for_web_client() && (check.src, check.dst) == (self.src, self.dst)
         });
         let reason = "this sign-in is unknown or has expired: sign in again";
@@ -104,30 +104,30 @@ impl SignIn<'_> {
 
     /// Returns the newest local state if it allows the sign-in. All refusals are equal, so that
     /// they reveal nothing about hidden nodes.
-    async fn authorize(&self) -> Result<Arc<Basis>, Reply> {
+    async fn authorize(&self) -> Result<Arc<NetmapInput>, Reply> {
         let control = &self.session.control;
         let (index, _) = control.cluster().changed();
-        let basis = control
+        let input = control
             .streams()
-            .basis_at(index)
+            .netmap_input_at(index)
             .await
             .ok_or_else(|| Reply::unavailable("this replica is stopping"))?;
-        let now = basis.state.effective_now(control.now());
+        let now = input.state.effective_now(control.now());
         let node = |id| {
-            let node = basis.state.node(id);
-            node.filter(|node| node.has_access(now) && !basis.state.lock().locks_out(node))
+            let node = input.state.node(id);
+            node.filter(|node| node.has_access(now) && !input.state.lock().locks_out(node))
         };
         let nodes = node(self.src).zip(node(self.dst));
         let is_allowed = nodes.is_some_and(|(src, dst)| {
             dst.machine_key == self.session.peer.machine_key
                 && !src.is_tagged()
                 && (dst.is_tagged() || dst.user_id == src.user_id)
-                && (src.id == dst.id || basis.engine.sees(dst.id, src.id))
+                && (src.id == dst.id || input.engine.sees(dst.id, src.id))
         });
         if !is_allowed {
             return Err(Reply::forbidden("this source cannot sign in to this web client"));
         }
         tracing::Span::current().record("node.id", self.dst.0);
-        Ok(basis)
+        Ok(input)
     }
 }

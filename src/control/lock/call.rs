@@ -27,13 +27,13 @@ impl Call<'_> {
     /// Returns the policy engine for the state of the request, or a later one.
     pub(super) async fn engine(&self) -> Result<Arc<Engine>, Reply> {
         let (index, _) = self.control.cluster().changed();
-        let basis = self
+        let input = self
             .control
             .streams()
-            .basis_at(index)
+            .netmap_input_at(index)
             .await
             .ok_or_else(|| Reply::unavailable("this replica is shutting down"))?;
-        Ok(Arc::clone(&basis.engine))
+        Ok(Arc::clone(&input.engine))
     }
 
     /// Checks that the node has the lock attribute by its owner's role or by the policy.

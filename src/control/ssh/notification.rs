@@ -55,13 +55,13 @@ pub(crate) async fn notify(session: &Session, body: RecvStream) -> Result<Reply,
     let report: Notification = session.read_message(body).await?;
     let node = session.authenticate(&report.node_key).await?;
     let (index, _) = control.cluster().changed();
-    let basis = control
+    let input = control
         .streams()
-        .basis_at(index)
+        .netmap_input_at(index)
         .await
         .ok_or_else(|| Reply::unavailable("this replica is stopping"))?;
     let (src, user) = (report.src_node, &report.ssh_user);
-    let decision = basis.engine.decide_login(src, node.id, user);
+    let decision = input.engine.decide_login(src, node.id, user);
     if !matches!(decision, LoginDecision::Allowed { action, .. } if !action.recorders.is_empty()) {
         let reason = "the policy records no such login";
         session.log_refusal("ssh-notify", reason);

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use hydrascale_netmap::Basis;
+use hydrascale_netmap::NetmapInput;
 use hydrascale_policy::LoginDecision;
 use hydrascale_state::Node;
 use hydrascale_types::tailcfg::SshAction;
@@ -24,7 +24,7 @@ const OTHER_LOGIN: &str = "The check belongs to another login. Log in again.\n";
 
 /// Local state, and true if it includes everything that was committed when the request arrived.
 pub(super) struct LocalState {
-    pub(super) basis: Arc<Basis>,
+    pub(super) input: Arc<NetmapInput>,
     pub(super) is_fresh: bool,
 }
 
@@ -53,7 +53,7 @@ pub(super) fn decide(
     has_waited: bool,
     now: Timestamp,
 ) -> Step {
-    let (state, engine) = (&local.basis.state, &local.basis.engine);
+    let (state, engine) = (&local.input.state, &local.input.engine);
     let is_expired = |node: &Arc<Node>| node.is_expired(state.effective_now(now));
     match state.node(request.dst) {
         Some(node) if node.machine_key == machine_key && is_expired(node) => {

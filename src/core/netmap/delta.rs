@@ -25,7 +25,7 @@ use super::narrowing::may_narrow;
 use super::node::{NodeContext, stores_netmap};
 use super::outline::Outline;
 use super::profile::owner;
-use super::{BASE_FILTER, Basis, Encoding, NetmapConfig, Placement};
+use super::{BASE_FILTER, Encoding, NetmapConfig, NetmapInput, Placement};
 
 /// Maximum number of changed or visible nodes whose outline is computed and encoded in negligible time.
 const LIGHT_NODES_MAX: usize = 64;
@@ -34,11 +34,11 @@ const SEEN_NODES_MAX: usize = 4;
 /// Maximum size of frames that are copied into one buffer for a viewer, in bytes.
 const JOINED_BYTES_MAX: usize = 8 * 1024;
 
-/// Difference between a basis and a later one.
+/// Difference between an input and a later one.
 #[derive(Debug)]
 pub struct Delta {
-    before: Arc<Basis>,
-    after: Arc<Basis>,
+    before: Arc<NetmapInput>,
+    after: Arc<NetmapInput>,
     change: Change,
     now: Timestamp,
     /// Nodes whose policy results may differ; `None` if the engine is unchanged.
@@ -78,8 +78,13 @@ pub enum DeltaFrames {
 }
 
 impl Delta {
-    /// Creates the delta of a change between two bases. `now` is the time of the local clock.
-    pub fn new(before: Arc<Basis>, after: Arc<Basis>, change: Change, now: Timestamp) -> Self {
+    /// Creates the delta of a change between two inputs. `now` is the time of the local clock.
+    pub fn new(
+        before: Arc<NetmapInput>,
+        after: Arc<NetmapInput>,
+        change: Change,
+        now: Timestamp,
+    ) -> Self {
         let now = after.state.effective_now(now);
         let (old, new) = (&before.engine, &after.engine);
         let difference = (!Arc::ptr_eq(old, new)).then(|| Difference::of(old, new));
@@ -112,8 +117,8 @@ impl Delta {
         }
     }
 
-    /// Returns the basis before the change.
-    pub const fn before(&self) -> &Arc<Basis> {
+    /// Returns the input before the change.
+    pub const fn before(&self) -> &Arc<NetmapInput> {
         &self.before
     }
 
@@ -122,8 +127,8 @@ impl Delta {
         &self.change
     }
 
-    /// Returns the basis after the change.
-    pub const fn basis(&self) -> &Arc<Basis> {
+    /// Returns the input after the change.
+    pub const fn netmap_input(&self) -> &Arc<NetmapInput> {
         &self.after
     }
 
@@ -154,8 +159,8 @@ impl Delta {
     }
 
     fn has_many_peers(&self, viewer: NodeId) -> bool {
-        let mut bases = [&self.before, &self.after].into_iter();
-        bases.any(|basis| basis.engine.class_peers_max(viewer) > LIGHT_NODES_MAX)
+        let mut inputs = [&self.before, &self.after].into_iter();
+        inputs.any(|input| input.engine.class_peers_max(viewer) > LIGHT_NODES_MAX)
     }
 
     /// Returns true if the packet filter, SSH policy, attributes or DNS configuration of the viewer
@@ -209,19 +214,19 @@ impl Delta {
 
     /// Returns the group of viewers with the same outline as `viewer`.
     pub fn group(&self, viewer: NodeId) -> Group {
-        let bases = [&self.before, &self.after];
-        let placements = bases.map(|basis| basis.placement(viewer));
+        let inputs = [&self.before, &self.after];
+        let placements = inputs.map(|input| input.placement(viewer));
         if self.groups_by_seen && placements[0] == placements[1] {
             let seen = self.change.nodes.keys().map(|id| self.after.engine.sees(viewer, *id));
             return Group::Seen(seen.fold(0, |bits, seen| bits << 1 | u8::from(seen)));
         }
-        Group::Classes(bases.map(|basis| basis.engine.class(viewer)), placements)
+        Group::Classes(inputs.map(|input| input.engine.class(viewer)), placements)
     }
 
     /// Returns the outline of the change for the group of `viewer`.
     pub fn outline(&self, viewer: NodeId) -> Outline {
-        let bases = (&*self.before, &*self.after);
-        Outline::of(bases, &self.change, self.difference.as_ref(), viewer, self.now)
+        let inputs = (&*self.before, &*self.after);
+        Outline::of(inputs, &self.change, self.difference.as_ref(), viewer, self.now)
     }
 
     /// Encodes the frame shared by all viewers with this outline; `None` if it is empty.
@@ -331,7 +336,7 @@ impl Delta {
 
     /// Returns true if Tailnet Lock stays enabled and has other updates.
     fn has_new_lock_head(&self) -> bool {
-        let [old, new] = [&self.before, &self.after].map(|basis| basis.state.lock().enabled());
+        let [old, new] = [&self.before, &self.after].map(|input| input.state.lock().enabled());
         old.zip(new).is_some_and(|(old, new)| old.head() != new.head())
     }
 
@@ -409,9 +414,9 @@ impl Delta {
         } else if !self.may_change_dns(viewer.id) {
             return;
         }
-        let dns = |basis: &Basis, attributes| {
-            let viewer = basis.state.node(viewer.id).map_or(viewer, |node| &**node);
-            basis.dns_config(&config.dns, viewer, attributes, self.now)
+        let dns = |input: &NetmapInput, attributes| {
+            let viewer = input.state.node(viewer.id).map_or(viewer, |node| &**node);
+            input.dns_config(&config.dns, viewer, attributes, self.now)
         };
         let resolved = dns(&self.after, new);
         if dns(&self.before, old) != resolved {
@@ -420,12 +425,12 @@ impl Delta {
     }
 
     fn context<'a>(&'a self, config: &'a NetmapConfig) -> NodeContext<'a> {
-        NodeContext { config, basis: &self.after, now: self.now }
+        NodeContext { config, input: &self.after, now: self.now }
     }
 }
 
 /// Returns true if the records, aliases or profiles differ, or possibly the members of a profile.
-fn changes_dns_settings(before: &Basis, after: &Basis, change: &Change) -> bool {
+fn changes_dns_settings(before: &NetmapInput, after: &NetmapInput, change: &Change) -> bool {
     let mut profiles = after.state.dns_profiles().iter();
     change.extra_records
         || change.dns_overrides

@@ -27,7 +27,7 @@ pub use self::report::{
 };
 use self::way::Way;
 use crate::node::NodeContext;
-use crate::{Basis, NetmapConfig};
+use crate::{NetmapConfig, NetmapInput};
 
 /// Maximum number of pairs that are evaluated.
 const PAIRS_MAX: usize = 256;
@@ -38,20 +38,20 @@ const NODE_EFFORT: usize = 64;
 /// Maximum number of different answers in an explanation.
 const ANSWERS_MAX: usize = 8;
 
-/// Answers a question for the netmaps of a basis; `now` is the time of this replica.
+/// Answers a question for the netmaps of an input; `now` is the time of this replica.
 ///
 /// # Errors
 /// An end of the question does not exist, or is ambiguous.
 pub fn explain(
-    basis: &Basis,
+    input: &NetmapInput,
     config: &NetmapConfig,
     question: &Question,
     now: Timestamp,
 ) -> Result<Explanation, ExplainError> {
-    let now = basis.state.effective_now(now);
-    let context = NodeContext { config, basis, now };
-    let engine = basis.engine.with_unauthorized(&basis.state);
-    let mut rulebook = Rulebook::new(&engine, &basis.state);
+    let now = input.state.effective_now(now);
+    let context = NodeContext { config, input, now };
+    let engine = input.engine.with_unauthorized(&input.state);
+    let mut rulebook = Rulebook::new(&engine, &input.state);
     let at = |part| move |reason| ExplainError { part, reason };
     let mut resolve = |name, part| names::resolve(context, &mut rulebook, name).map_err(at(part));
     let sources = resolve(&question.src, Part::Src)?;
@@ -64,7 +64,7 @@ pub fn explain(
     if answers.is_empty() {
         return Err(at(Part::Dst)(ExplainErrorReason::Same));
     }
-    Ok(summarize(basis, question, answers, unjudged_pairs))
+    Ok(summarize(input, question, answers, unjudged_pairs))
 }
 
 /// Returns an answer for each pair within the limits, and the number of further pairs.
@@ -76,7 +76,7 @@ fn answer_pairs(
     destinations: &[Endpoint],
 ) -> (Vec<Answer>, usize) {
     let all = sources.len().saturating_mul(destinations.len());
-    let effort = rulebook.comparisons() + NODE_EFFORT * context.basis.state.node_count();
+    let effort = rulebook.comparisons() + NODE_EFFORT * context.input.state.node_count();
     // The first pair can be a node with itself.
     let tried = (EFFORT_MAX / effort.max(1)).clamp(2, PAIRS_MAX);
     let pairs = sources.iter().flat_map(|src| destinations.iter().map(move |dst| (src, dst)));
@@ -89,7 +89,7 @@ fn answer_pairs(
 }
 
 fn summarize(
-    basis: &Basis,
+    input: &NetmapInput,
     question: &Question,
     each: Vec<Answer>,
     unjudged_pairs: usize,
@@ -107,8 +107,8 @@ fn summarize(
         dst: question.dst.clone(),
         port: question.connection.port,
         protocol: question.connection.protocol_name(),
-        policy_version: basis.state.policy().map(|policy| policy.version),
-        fault: basis.engine.parse_errors().map(ToString::to_string),
+        policy_version: input.state.policy().map(|policy| policy.version),
+        fault: input.engine.parse_errors().map(ToString::to_string),
         verdict: verdict.unwrap_or(Verdict::Mixed),
         pairs,
         allowed_pairs,

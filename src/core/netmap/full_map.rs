@@ -21,7 +21,7 @@ use super::dial_plan::dial_plan;
 use super::frame::{encode_piece, frame, json, write_json};
 use super::node::NodeContext;
 use super::profile::{owner, proxy_profile, user_profile};
-use super::{BASE_FILTER, Basis, Encoding, NetmapConfig, Placement};
+use super::{BASE_FILTER, Encoding, NetmapConfig, NetmapInput, Placement};
 
 /// Minimum number of node IDs per page. Smaller pages compress worse; with larger ones, more must
 /// be encoded separately for each node on the page.
@@ -38,7 +38,7 @@ const SMALL_PAGE_IDS_MIN: u64 = 8;
 #[derive(Debug)]
 pub struct FullMapBuilder {
     /// State with its derived data.
-    pub basis: Arc<Basis>,
+    pub input: Arc<NetmapInput>,
     /// Time of this replica's clock when the value was created.
     pub now: Timestamp,
     /// Number of IDs that one page covers. Pages are split by ID, so the boundaries are equal for
@@ -62,12 +62,12 @@ pub struct Page {
 
 impl FullMapBuilder {
     /// Prepares the full maps of a state.
-    pub fn new(basis: Arc<Basis>, now: Timestamp) -> Self {
-        let last = basis.state.nodes().next_back().map_or(0, |node| node.id.0);
+    pub fn new(input: Arc<NetmapInput>, now: Timestamp) -> Self {
+        let last = input.state.nodes().next_back().map_or(0, |node| node.id.0);
         Self {
             page_ids: PAGE_IDS_MIN.max(last / PAGES_MAX + 1),
-            routers: basis.engine.nodes_with_routes().collect(),
-            basis,
+            routers: input.engine.nodes_with_routes().collect(),
+            input,
             now,
         }
     }
@@ -81,13 +81,13 @@ impl FullMapBuilder {
     /// Returns the full map of `viewer` without peers, and the peers. Clients discard all data at
     /// the start of a stream, so the message is complete (first `tailcfg.MapResponse` of a stream).
     pub fn message(&self, config: &NetmapConfig, viewer: &Node) -> (MapResponse, Vec<&Node>) {
-        let peers: Vec<_> = self.basis.peers(viewer).collect();
+        let peers: Vec<_> = self.input.peers(viewer).collect();
         (viewer_fields(self.context(config), viewer, &peers, self.now), peers)
     }
 
     /// Returns true if the key of `viewer` has expired at the time of these maps.
     pub fn is_expired(&self, viewer: &Node) -> bool {
-        viewer.is_expired(self.basis.state.effective_now(self.now))
+        viewer.is_expired(self.input.state.effective_now(self.now))
     }
 
     /// Returns the full map of a viewer whose key has expired: its own node, from which it learns
@@ -104,8 +104,8 @@ impl FullMapBuilder {
     /// Splits the peers of a viewer into pages. The flag is true if other viewers can share the
     /// page; it is false for the page that would contain the viewer itself.
     pub fn pages(&self, viewer: &Node, peers: &[&Node], encoding: Encoding) -> Vec<(Page, bool)> {
-        let class = self.basis.engine.route_class(viewer.id);
-        let placement = self.basis.placement(viewer.id);
+        let class = self.input.engine.route_class(viewer.id);
+        let placement = self.input.placement(viewer.id);
         let small_page_ids = SMALL_PAGE_IDS_MIN.max(self.page_ids.div_ceil(SMALL_PAGES));
         let number = |node: &Node| {
             let page = node.id.0 / self.page_ids;
@@ -113,7 +113,7 @@ impl FullMapBuilder {
             let is_split = page == viewer.id.0 / self.page_ids;
             (page, is_split.then_some(place / small_page_ids))
         };
-        let is_host = |node: &&Node| self.basis.services.has_host(node.id);
+        let is_host = |node: &&Node| self.input.services.has_host(node.id);
         let has_routes =
             |node: &&Node| self.routers.binary_search(&node.id).is_ok() || is_host(node);
         let pages = peers.chunk_by(|one, next| number(one) == number(next)).zip(0..).map(
@@ -135,13 +135,13 @@ impl FullMapBuilder {
     /// Encodes a page; the bytes are equal for `viewer` and all others with the same page.
     pub fn page(&self, config: &NetmapConfig, viewer: NodeId, page: &Page) -> Bytes {
         let context = self.context(config);
-        let nodes = page.nodes.iter().filter_map(|id| self.basis.state.node(*id));
+        let nodes = page.nodes.iter().filter_map(|id| self.input.state.node(*id));
         let mut text = Vec::new();
         for (number, node) in nodes.enumerate() {
             if number > 0 || !page.is_first {
                 text.push(b',');
             }
-            let routes = self.basis.routes(viewer, node.id);
+            let routes = self.input.routes(viewer, node.id);
             write_json(&mut text, &context.peer(node, routes));
         }
         encode_piece(text, page.encoding)
@@ -162,7 +162,7 @@ impl FullMapBuilder {
     }
 
     fn context<'a>(&'a self, config: &'a NetmapConfig) -> NodeContext<'a> {
-        NodeContext { config, basis: &self.basis, now: self.basis.state.effective_now(self.now) }
+        NodeContext { config, input: &self.input, now: self.input.state.effective_now(self.now) }
     }
 }
 
@@ -173,24 +173,24 @@ fn viewer_fields(
     peers: &[&Node],
     clock: Timestamp,
 ) -> MapResponse {
-    let NodeContext { config, basis, now } = context;
-    let state = &basis.state;
-    let attributes = basis.engine.attributes(viewer.id);
-    let mut owners: BTreeSet<_> = peers.iter().map(|node| basis.owner_for_peers(node)).collect();
+    let NodeContext { config, input, now } = context;
+    let state = &input.state;
+    let attributes = input.engine.attributes(viewer.id);
+    let mut owners: BTreeSet<_> = peers.iter().map(|node| input.owner_for_peers(node)).collect();
     owners.insert(owner(viewer));
     MapResponse {
         node: Some(context.own(viewer)),
-        derp_map: Some(basis.derp_map()),
-        dns_config: Some(basis.dns_config(&config.dns, viewer, &attributes, now)),
+        derp_map: Some(input.derp_map()),
+        dns_config: Some(input.dns_config(&config.dns, viewer, &attributes, now)),
         domain: config.tailnet_name.clone(),
         collect_services: Some(false),
-        packet_filters: [(BASE_FILTER.to_owned(), Some(basis.filter(viewer.id)))].into(),
+        packet_filters: [(BASE_FILTER.to_owned(), Some(input.filter(viewer.id)))].into(),
         user_profiles: owners
             .into_iter()
             .filter_map(|id| user_profile(state, id))
             .chain(proxy_profile(viewer, &config.dns.base_domain))
             .collect(),
-        ssh_policy: Some(basis.ssh_policy(viewer.id)),
+        ssh_policy: Some(input.ssh_policy(viewer.id)),
         control_time: Some(clock),
         tka_info: state.lock().info(),
         debug: Some(Debug {
@@ -216,7 +216,7 @@ mod tests {
             net.join(device, device, "alice").unwrap();
         }
         net.take_delta();
-        let builder = FullMapBuilder::new(net.basis(), net.now).with_page_ids(4);
+        let builder = FullMapBuilder::new(net.netmap_input(), net.now).with_page_ids(4);
         (net, builder)
     }
 
@@ -226,7 +226,7 @@ mod tests {
         viewer: u64,
         encoding: Encoding,
     ) -> MapResponse {
-        let viewer = builder.basis.state.node(NodeId(viewer)).unwrap();
+        let viewer = builder.input.state.node(NodeId(viewer)).unwrap();
         let (message, peers) = builder.message(&net.config, viewer);
         let pages = builder
             .pages(viewer, &peers, encoding)

@@ -5,7 +5,7 @@ use hydrascale_state::Node;
 use hydrascale_types::tailcfg::{self, CapMap};
 use hydrascale_types::{NodeId, Timestamp, UserId};
 
-use super::Basis;
+use super::NetmapInput;
 use super::profile::{INGRESSES, owner};
 
 /// Reason why a node that has Funnel on is not reachable from the internet.
@@ -78,7 +78,7 @@ impl FunnelProblem {
     }
 }
 
-impl Basis {
+impl NetmapInput {
     /// Returns the first problem of a node that has Funnel on; `None` for every other node.
     pub fn funnel_problem(&self, id: NodeId) -> Option<FunnelProblem> {
         let state = &self.state;

@@ -5,7 +5,6 @@
 //! depend ([`Outline`], [`Page`]), so that the caller encodes each of them only once. Invariants
 //! and design decisions: `DESIGN.md`.
 
-mod basis;
 mod connectors;
 mod delta;
 mod dial_plan;
@@ -15,6 +14,7 @@ mod features;
 mod frame;
 mod full_map;
 mod funnel;
+mod input;
 mod member;
 mod message_builder;
 mod narrowing;
@@ -31,12 +31,12 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use self::basis::Basis;
 pub use self::delta::{Audience, Delta, DeltaFrames, Group};
 pub use self::features::FeatureConfig;
 pub use self::frame::{Encoding, KeepAlive, encode};
 pub use self::full_map::{FullMapBuilder, Page};
 pub use self::funnel::FunnelProblem;
+pub use self::input::NetmapInput;
 pub use self::message_builder::rebuild_message;
 pub use self::node::{logout_message, unknown_node_message};
 pub use self::outline::Outline;

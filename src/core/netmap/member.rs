@@ -6,9 +6,9 @@ use hydrascale_policy::Difference;
 use hydrascale_state::{Change, Node, Service, State};
 use hydrascale_types::{Timestamp, UserId};
 
-use crate::Basis;
+use crate::NetmapInput;
 
-impl Basis {
+impl NetmapInput {
     /// Returns the nodes to which a node of a user may connect, without the user's own, by name.
     pub fn nodes_reached_by(&self, user: UserId, now: Timestamp) -> Vec<&Node> {
         let ids = self.sources(user, now).flat_map(|source| self.engine.destinations(source.id));

@@ -23,7 +23,7 @@ impl MessageBuilder {
     /// Creates the message for an outline.
     pub(super) fn of(context: NodeContext<'_>, outline: &Outline, change: &Change) -> Self {
         let mut builder = Self { owners: outline.users.clone(), ..Self::default() };
-        let state = &context.basis.state;
+        let state = &context.input.state;
         for (id, routes) in &outline.full {
             let Some(node) = state.node(*id) else {
                 continue;
@@ -66,8 +66,8 @@ impl MessageBuilder {
 
     /// Adds the DNS configuration of the viewer.
     fn add_dns(&mut self, context: NodeContext<'_>, viewer: &Node) {
-        let attributes = context.basis.engine.attributes(viewer.id);
-        let dns = context.basis.dns_config(&context.config.dns, viewer, &attributes, context.now);
+        let attributes = context.input.engine.attributes(viewer.id);
+        let dns = context.input.dns_config(&context.config.dns, viewer, &attributes, context.now);
         self.message.dns_config = Some(dns);
     }
 
@@ -118,7 +118,7 @@ fn offline_patch(context: NodeContext<'_>, node: &Node, change: &NodeChange) -> 
 
 /// Returns the changed fields; `None` if peers need none of them.
 fn patch(context: NodeContext<'_>, node: &Node, change: &NodeChange) -> Option<PeerChange> {
-    let online = context.basis.state.is_online(node.id);
+    let online = context.input.state.is_online(node.id);
     let reachable = !node.is_expired(context.now);
     let nothing = PeerChange { node_id: node.id, ..PeerChange::default() };
     let mut patch = nothing.clone();

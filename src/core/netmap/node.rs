@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::funnel::remove_unusable_funnel;
 use super::profile::{owner, proxy_profile};
 use super::self_description::{endpoints, hostinfo};
-use super::{Basis, NetmapConfig};
+use super::{NetmapConfig, NetmapInput};
 use crate::dns::node_name;
 
 /// Attribute of a node whose client stores its netmap, and starts from it while no replica can be
@@ -32,14 +32,14 @@ const SHOW_NO_SUGGESTION: &str = "disable-suggest-exit-node-ui";
 #[derive(Clone, Copy)]
 pub(super) struct NodeContext<'a> {
     pub(super) config: &'a NetmapConfig,
-    pub(super) basis: &'a Basis,
+    pub(super) input: &'a NetmapInput,
     pub(super) now: Timestamp,
 }
 
 impl NodeContext<'_> {
     /// Returns a node as sent to its peers; `routes` are those that the peers can use.
     pub(super) fn peer(&self, node: &Node, routes: BTreeSet<IpNet>) -> tailcfg::Node {
-        let mut cap_map = self.basis.engine.peer_attributes(node.id);
+        let mut cap_map = self.input.engine.peer_attributes(node.id);
         if !cap_map.is_empty() && routes.iter().all(|route| route.prefix_len() > 0) {
             cap_map.remove(SUGGEST_EXIT_NODE);
         }
@@ -48,16 +48,16 @@ impl NodeContext<'_> {
             created: Some(PreciseTime::new(node.created_at, fingerprint(node))),
             ..self.node(node, routes)
         };
-        self.basis.confine_ingress(node, &mut peer);
+        self.input.confine_ingress(node, &mut peer);
         peer
     }
 
     /// Returns a node as sent to itself: with its machine key and capabilities.
     pub(super) fn own(&self, node: &Node) -> tailcfg::Node {
-        let primary = self.basis.primary(node.id).iter().copied();
+        let primary = self.input.primary(node.id).iter().copied();
         let routes = primary.chain(exit_routes(node)).collect();
-        let mut cap_map = capabilities(self.config, &self.basis.state);
-        cap_map.extend(self.basis.engine.attributes(node.id));
+        let mut cap_map = capabilities(self.config, &self.input.state);
+        cap_map.extend(self.input.engine.attributes(node.id));
         remove_unusable_funnel(&mut cap_map);
         if !stores_netmap(&cap_map) {
             cap_map.remove(STORE_NETMAP);
@@ -65,26 +65,26 @@ impl NodeContext<'_> {
         if cap_map.contains_key(SHOW_NO_SUGGESTION) {
             cap_map.remove(SHOW_SUGGESTION);
         }
-        if self.basis.state.lock().enabled().is_some() {
+        if self.input.state.lock().enabled().is_some() {
             cap_map.entry(LOCK_ATTRIBUTE.to_owned()).or_default();
         }
         let profile = proxy_profile(node, &self.config.dns.base_domain);
         tailcfg::Node {
             user: profile.map_or_else(|| owner(node), |profile| profile.id),
             machine: Some(node.machine_key),
-            stable_tailnet_id: self.basis.state.stable_tailnet_id(),
+            stable_tailnet_id: self.input.state.stable_tailnet_id(),
             cap_map,
             ..self.node(node, routes)
         }
     }
 
     fn node(&self, node: &Node, routes: BTreeSet<IpNet>) -> tailcfg::Node {
-        let primary = self.basis.primary(node.id).iter().filter(|route| routes.contains(route));
+        let primary = self.input.primary(node.id).iter().filter(|route| routes.contains(route));
         let mut sent = tailcfg::Node {
             primary_routes: primary.copied().collect(),
-            ..describe(self.config, &self.basis.state, node, routes, self.now)
+            ..describe(self.config, &self.input.state, node, routes, self.now)
         };
-        if self.basis.engine.hides_ipv4(node.id) {
+        if self.input.engine.hides_ipv4(node.id) {
             hide_ipv4(&mut sent, node);
         }
         sent

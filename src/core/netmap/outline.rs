@@ -8,7 +8,7 @@ use hydrascale_state::{Change, NodeChange};
 use hydrascale_types::{NodeId, Timestamp, UserId};
 use ipnet::IpNet;
 
-use super::Basis;
+use super::NetmapInput;
 use super::visible_peers_diff::VisiblePeersDiff;
 
 /// Maximum number of peers that a delta contains because the policy made them visible or changed
@@ -47,7 +47,7 @@ impl Outline {
     /// Computes the outline for all viewers that are in the classes and have the placements of
     /// `viewer` before and after the change.
     pub(super) fn of(
-        (before, after): (&Basis, &Basis),
+        (before, after): (&NetmapInput, &NetmapInput),
         change: &Change,
         difference: Option<&Difference>,
         viewer: NodeId,
@@ -94,7 +94,7 @@ impl Outline {
     /// can be sufficient.
     fn add(
         &mut self,
-        after: &Basis,
+        after: &NetmapInput,
         viewer: NodeId,
         id: NodeId,
         change: &NodeChange,
@@ -200,7 +200,7 @@ fn halves_around(ids: &[NodeId], viewer: NodeId) -> (Vec<&[NodeId]>, &[NodeId]) 
 /// Returns changed nodes, among them all that the class of `viewer` sees before or after the change.
 /// It searches the shorter list: when thousands of nodes come online, most classes see few of them.
 fn candidates<'a>(
-    (before, after): (&Basis, &Basis),
+    (before, after): (&NetmapInput, &NetmapInput),
     change: &'a Change,
     viewer: NodeId,
 ) -> Vec<(&'a NodeId, &'a NodeChange)> {
@@ -216,7 +216,7 @@ fn candidates<'a>(
 
 /// Returns true if the class of `viewer` gets the profile of a user, because it sees a node of that
 /// user.
-fn sees_user(after: &Basis, viewer: NodeId, user: UserId) -> bool {
+fn sees_user(after: &NetmapInput, viewer: NodeId, user: UserId) -> bool {
     let mut nodes = after.state.nodes_by_user(user);
     nodes.any(|node| after.engine.sees(viewer, node.id))
 }
@@ -230,12 +230,12 @@ fn needs_full_node(change: &NodeChange) -> bool {
 
 /// Returns true if one of `peers` expires before all nodes that the class of `viewer` has seen so far.
 fn advances_expiry(
-    (before, after): (&Basis, &Basis),
+    (before, after): (&NetmapInput, &NetmapInput),
     viewer: NodeId,
     peers: impl Iterator<Item = NodeId>,
     now: Timestamp,
 ) -> bool {
-    let expiry = |basis: &Basis, id| basis.state.node(id)?.expires_at.filter(|at| *at > now);
+    let expiry = |input: &NetmapInput, id| input.state.node(id)?.expires_at.filter(|at| *at > now);
     let first = peers.filter_map(|id| expiry(after, id)).min();
     first.is_some_and(|first| {
         let known = before.engine.class_peers(viewer);

@@ -7,7 +7,7 @@ use hydrascale_state::Node;
 use hydrascale_types::tailcfg::{DerpMap, needs_escape};
 use hydrascale_types::{NodeId, Timestamp};
 
-use super::Basis;
+use super::NetmapInput;
 use crate::dns::DnsConfig;
 
 /// Value in a netmap that the Rust client refuses, and that has no other form for the Go client.
@@ -46,7 +46,7 @@ pub fn rust_client_takes_resolver(address: &str) -> bool {
         || address.parse::<SocketAddr>().is_ok()
 }
 
-impl Basis {
+impl NetmapInput {
     /// Returns the nodes that run the Rust client and cannot decode their netmap, with a reason.
     pub fn refused_netmaps<'a>(
         &'a self,

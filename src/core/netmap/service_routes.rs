@@ -11,7 +11,7 @@ use hydrascale_state::{Availability, Change, Service, State};
 use hydrascale_types::{NodeId, RegionId};
 use ipnet::IpNet;
 
-use super::Basis;
+use super::NetmapInput;
 
 /// Number of groups into which the viewers of a region are divided. All viewers of a group use the
 /// same hosts, so they can share their messages.
@@ -149,7 +149,7 @@ const fn mix(mut value: u64) -> u64 {
     value ^ (value >> 31)
 }
 
-impl Basis {
+impl NetmapInput {
     /// Returns the placement of a viewer; it is equal for all viewers if no service has a host.
     pub(super) fn placement(&self, viewer: NodeId) -> Placement {
         if self.services.by_host.is_empty() {
@@ -188,7 +188,7 @@ impl Basis {
         Some((service.host_for(self.placement(viewer))?, &service.routes))
     }
 
-    /// Returns the hosts through which a viewer reaches other addresses in a later basis.
+    /// Returns the hosts through which a viewer reaches other addresses in a later input.
     pub(super) fn moved_hosts(&self, after: &Self, viewer: NodeId) -> BTreeSet<NodeId> {
         let mut moved = BTreeSet::new();
         if Arc::ptr_eq(&self.services, &after.services)
@@ -199,7 +199,7 @@ impl Basis {
             return moved;
         }
         for name in [self, after].iter().flat_map(|side| side.services.services.keys()) {
-            let [old, new] = [self, after].map(|basis| basis.service_route(viewer, name));
+            let [old, new] = [self, after].map(|input| input.service_route(viewer, name));
             if old != new {
                 moved.extend(old.into_iter().chain(new).map(|(host, _)| host));
             }

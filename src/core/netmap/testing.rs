@@ -13,20 +13,20 @@ use hydrascale_state::testing::Tailnet;
 use hydrascale_types::tailcfg::{self, MapResponse};
 use hydrascale_types::{NodeId, Timestamp};
 
-use super::{Basis, Delta, DeltaFrames, Encoding, FullMapBuilder, NetmapConfig, Outline};
+use super::{Delta, DeltaFrames, Encoding, FullMapBuilder, NetmapConfig, NetmapInput, Outline};
 use crate::FeatureConfig;
 use crate::dns::DnsConfig;
 
 /// Returns the frame with the full map of a viewer.
 pub fn full_map_frame(
-    basis: &Arc<Basis>,
+    input: &Arc<NetmapInput>,
     config: &NetmapConfig,
     viewer: NodeId,
     now: Timestamp,
     encoding: Encoding,
 ) -> Bytes {
-    let builder = FullMapBuilder::new(Arc::clone(basis), now);
-    let viewer = basis.state.node(viewer).unwrap();
+    let builder = FullMapBuilder::new(Arc::clone(input), now);
+    let viewer = input.state.node(viewer).unwrap();
     let (message, peers) = builder.message(config, viewer);
     let pages = builder
         .pages(viewer, &peers, encoding)
@@ -37,13 +37,13 @@ pub fn full_map_frame(
 
 /// Returns the full map of a viewer, after encoding and decoding it.
 pub fn full_map(
-    basis: &Arc<Basis>,
+    input: &Arc<NetmapInput>,
     config: &NetmapConfig,
     viewer: NodeId,
     now: Timestamp,
     encoding: Encoding,
 ) -> MapResponse {
-    let payload = full_map_frame(basis, config, viewer, now, encoding)[4..].to_vec();
+    let payload = full_map_frame(input, config, viewer, now, encoding)[4..].to_vec();
     let json = match encoding {
         Encoding::Raw => payload,
         Encoding::Zstd => zstd::stream::decode_all(&*payload).unwrap(),
@@ -53,7 +53,7 @@ pub fn full_map(
 
 /// Returns the frames that a viewer gets for a change.
 pub fn frames_for(net: &Netmaps, delta: &Delta, viewer: NodeId, encoding: Encoding) -> DeltaFrames {
-    let viewer = delta.basis().state.node(viewer).unwrap();
+    let viewer = delta.netmap_input().state.node(viewer).unwrap();
     let outline = delta.outline(viewer.id);
     let shared = |part: &Outline| delta.frame(&net.config, part, encoding);
     delta.frames_for(&net.config, viewer, &outline, encoding, shared).0
@@ -79,7 +79,7 @@ pub struct Netmaps {
     /// Settings of the netmaps.
     pub config: NetmapConfig,
     tailnet: Tailnet,
-    basis: Arc<Basis>,
+    input: Arc<NetmapInput>,
 }
 
 impl Netmaps {
@@ -93,7 +93,7 @@ impl Netmaps {
     /// Follows a tailnet from its present state.
     pub fn of(tailnet: Tailnet) -> Self {
         let mut netmaps =
-            Self { config: config(), tailnet, basis: Arc::new(Basis::of(0, Arc::default())) };
+            Self { config: config(), tailnet, input: Arc::new(NetmapInput::of(0, Arc::default())) };
         netmaps.take_delta();
         netmaps
     }
@@ -102,14 +102,14 @@ impl Netmaps {
     pub fn take_delta(&mut self) -> Delta {
         let state = Arc::new(self.state.clone());
         let change = self.take_change();
-        let (next, change) = self.basis.follow(self.index, state, change);
-        let before = std::mem::replace(&mut self.basis, Arc::new(next));
-        Delta::new(before, self.basis(), change, self.now)
+        let (next, change) = self.input.follow(self.index, state, change);
+        let before = std::mem::replace(&mut self.input, Arc::new(next));
+        Delta::new(before, self.netmap_input(), change, self.now)
     }
 
-    /// Returns the basis after the last delta.
-    pub fn basis(&self) -> Arc<Basis> {
-        Arc::clone(&self.basis)
+    /// Returns the input after the last delta.
+    pub fn netmap_input(&self) -> Arc<NetmapInput> {
+        Arc::clone(&self.input)
     }
 }
 

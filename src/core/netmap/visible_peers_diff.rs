@@ -8,9 +8,9 @@ use hydrascale_types::NodeId;
 use hydrascale_types::tailcfg::CapMap;
 use ipnet::IpNet;
 
-use super::Basis;
+use super::NetmapInput;
 
-/// Differences in the peers of a visibility class between two bases, without the changes of the
+/// Differences in the peers of a visibility class between two inputs, without the changes of the
 /// nodes themselves. All sets are in ID order. The viewer can be in a set if its whole class is.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct VisiblePeersDiff {
@@ -26,8 +26,8 @@ impl VisiblePeersDiff {
     /// Computes the differences for all viewers that are in the classes of `viewer` before and
     /// after the change.
     pub(super) fn of(
-        before: &Basis,
-        after: &Basis,
+        before: &NetmapInput,
+        after: &NetmapInput,
         difference: &Difference,
         viewer: NodeId,
     ) -> Self {
@@ -53,11 +53,11 @@ struct PeerView {
 }
 
 impl PeerView {
-    fn of(basis: &Basis, viewer: NodeId, peer: NodeId) -> Self {
+    fn of(input: &NetmapInput, viewer: NodeId, peer: NodeId) -> Self {
         Self {
-            routes: basis.routes(viewer, peer),
-            attributes: basis.engine.peer_attributes(peer),
-            hides_ipv4: basis.engine.hides_ipv4(peer),
+            routes: input.routes(viewer, peer),
+            attributes: input.engine.peer_attributes(peer),
+            hides_ipv4: input.engine.hides_ipv4(peer),
         }
     }
 }

@@ -228,8 +228,8 @@ impl<'a> Driver<'a> {
         let time = self.context.clock.now();
         if self.stream.is_key_warning_due(time) {
             let config = context.config.get();
-            let basis = context.feed.basis();
-            self.stream.update_notices(&config, &basis, time);
+            let input = context.feed.netmap_input();
+            self.stream.update_notices(&config, &input, time);
         }
         let now = Instant::now();
         if self.leave_at.is_some_and(|at| at <= now) {
@@ -301,7 +301,7 @@ impl<'a> Driver<'a> {
         let is_established = self.stream.is_established();
         let acquiring = async {
             // No slot is taken while the feed still collects changes.
-            context.feed.basis_at(needed).await;
+            context.feed.netmap_input_at(needed).await;
             match is_established {
                 true => context.full_maps.acquire_slot().await,
                 false => context.full_maps.acquire_first_slot().await,
@@ -413,12 +413,12 @@ async fn build_full_map(
     service: ServiceState,
     slot: &mut Slot<'_>,
 ) -> Option<(MapStream, Step)> {
-    context.feed.basis_at(needed).await?;
+    context.feed.netmap_input_at(needed).await?;
     let shared = Arc::clone(context);
     let build = move || {
         let now = shared.clock.now();
-        let basis = shared.feed.basis();
-        let full_map = shared.full_maps.newest(basis, shared.config.get(), needed, now);
+        let input = shared.feed.netmap_input();
+        let full_map = shared.full_maps.newest(input, shared.config.get(), needed, now);
         let step = stream.full_map(&full_map, service);
         shared.full_maps.count_unshared_pages(&full_map);
         shared.full_maps.drop_unused_state();

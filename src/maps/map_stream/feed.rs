@@ -8,7 +8,7 @@ use hydrascale_machine::{Bug, is_planted};
 use hydrascale_net::cpu_share::CpuShare;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_net::tasks::joined;
-use hydrascale_netmap::{Basis, Delta, NetmapConfig};
+use hydrascale_netmap::{Delta, NetmapConfig, NetmapInput};
 use hydrascale_proto::state::v1::UpdateNode;
 use hydrascale_runtime::timers::{coarse_deadline, next_tick};
 use hydrascale_state::{Change, State};
@@ -56,10 +56,10 @@ const TIME_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Minimum wait for the end of access on request: the cluster time can stand still.
 const ACCESS_CHECK_MIN: Duration = Duration::from_millis(10);
 
-/// Source of the items, the basis and the service state for streams.
+/// Source of the items, the input and the service state for streams.
 pub(super) struct Feed {
     subscribers: Arc<Subscribers>,
-    basis: watch::Receiver<Arc<Basis>>,
+    input: watch::Receiver<Arc<NetmapInput>>,
     service: watch::Receiver<ServiceState>,
 }
 
@@ -75,16 +75,16 @@ impl Feed {
         // Subscribes before the state is read, so that no later change is missed.
         let changes = cluster.subscribe();
         let (index, state) = cluster.changed();
-        let first = Arc::new(Basis::of(index, Arc::clone(&state)));
+        let first = Arc::new(NetmapInput::of(index, Arc::clone(&state)));
         log_policy_error(&first);
-        let (published, basis) = watch::channel(Arc::clone(&first));
+        let (published, input) = watch::channel(Arc::clone(&first));
         let batcher = Batcher {
             cpu: cluster.cpu().clone(),
             batch: Batch::default(),
             committed: (index, state),
             reports: Arc::default(),
             joins: None,
-            basis: first,
+            input: first,
             published,
             subscribers: Arc::clone(&subscribers),
             checked_time: clock.now(),
@@ -97,7 +97,7 @@ impl Feed {
         let (sender, service) = watch::channel(ServiceState::Normal);
         tasks.spawn(watch_cluster(cluster.clone(), sender, report_sender));
         tasks.spawn(wake_on_change(service.clone(), Arc::clone(&subscribers)));
-        Self { subscribers, basis, service }
+        Self { subscribers, input, service }
     }
 
     /// Subscribes to the items for a node that are sent from now on.
@@ -105,16 +105,16 @@ impl Feed {
         self.subscribers.subscribe(node)
     }
 
-    /// Returns the newest basis.
-    pub(super) fn basis(&self) -> Arc<Basis> {
-        Arc::clone(&self.basis.borrow())
+    /// Returns the newest input.
+    pub(super) fn netmap_input(&self) -> Arc<NetmapInput> {
+        Arc::clone(&self.input.borrow())
     }
 
-    /// Waits for a basis of this log index or a later one; `None` if no more will follow.
-    pub(super) async fn basis_at(&self, index: u64) -> Option<Arc<Basis>> {
-        let mut receiver = self.basis.clone();
-        let basis = receiver.wait_for(|basis| basis.index >= index).await;
-        basis.ok().map(|basis| Arc::clone(&basis))
+    /// Waits for an input of this log index or a later one; `None` if no more will follow.
+    pub(super) async fn netmap_input_at(&self, index: u64) -> Option<Arc<NetmapInput>> {
+        let mut receiver = self.input.clone();
+        let input = receiver.wait_for(|input| input.index >= index).await;
+        input.ok().map(|input| Arc::clone(&input))
     }
 
     /// Subscribes to the service state of this replica.
@@ -123,17 +123,17 @@ impl Feed {
     }
 }
 
-/// Collects changes and publishes the resulting basis and delta.
+/// Collects changes and publishes the resulting input and delta.
 struct Batcher {
     cpu: CpuShare,
     batch: Batch,
     /// Log index and state of the newest change.
     committed: (u64, Arc<State>),
-    /// Uncommitted reports whose paths `basis` contains.
+    /// Uncommitted reports whose paths `input` contains.
     reports: Reports,
     joins: Option<Joins>,
-    basis: Arc<Basis>,
-    published: watch::Sender<Arc<Basis>>,
+    input: Arc<NetmapInput>,
+    published: watch::Sender<Arc<NetmapInput>>,
     subscribers: Arc<Subscribers>,
     /// Cluster time at its last check.
     checked_time: Timestamp,
@@ -180,7 +180,7 @@ impl Batcher {
         loop {
             let announce_at = self.joins.as_ref().map(|joins| joins.deadline);
             let access_ends_in = self
-                .basis
+                .input
                 .state
                 .next_access_change()
                 .map(|at| at.saturating_since(self.clock.now()));
@@ -240,8 +240,8 @@ impl Batcher {
     /// Adds a received change; returns false if no more will follow.
     fn take(&mut self, received: Result<Arc<Applied>, RecvError>) -> bool {
         match received {
-            // Already included in the first basis.
-            Ok(applied) if applied.index <= self.basis.index => true,
+            // Already included in the first input.
+            Ok(applied) if applied.index <= self.input.index => true,
             Ok(applied) => {
                 match &applied.change {
                     AppliedChange::Change(change) => {
@@ -276,20 +276,20 @@ impl Batcher {
         self.batch.reset |= self.stepped_back || repeat;
     }
 
-    /// Publishes the basis that results from the collected changes, and sends streams an item if it
+    /// Publishes the input that results from the collected changes, and sends streams an item if it
     /// concerns any. Returns true if an item was sent; `None` when the replica stops.
     async fn publish(&mut self, reports: Reports) -> Option<bool> {
         let (index, state) = self.committed.clone();
         let now = self.clock.now();
-        let is_same = index == self.basis.index && Arc::ptr_eq(&reports, &self.reports);
-        if is_same && !self.batch.reset && !has_expired_access(&self.basis, now) {
+        let is_same = index == self.input.index && Arc::ptr_eq(&reports, &self.reports);
+        if is_same && !self.batch.reset && !has_expired_access(&self.input, now) {
             return Some(false);
         }
         let reports = [std::mem::replace(&mut self.reports, Arc::clone(&reports)), reports];
         let Batch { change, reset, .. } = std::mem::take(&mut self.batch);
         // Settings affect every message and change very rarely.
         let reset = reset || change.settings;
-        let before = Arc::clone(&self.basis);
+        let before = Arc::clone(&self.input);
         let nodes = change.nodes.len();
         let start = Instant::now();
         // On a blocking thread: a policy with many rules takes long, and heartbeats must not wait.
@@ -297,15 +297,15 @@ impl Batcher {
         let (delta, reset) = joined(self.cpu.spawn(compute).await)?;
         self.metrics.batch(nodes, start.elapsed());
         if reset || delta.changes_duplicates() {
-            duplicates::log_changes(&self.basis.state, &delta.basis().state);
+            duplicates::log_changes(&self.input.state, &delta.netmap_input().state);
         }
-        let before = std::mem::replace(&mut self.basis, Arc::clone(delta.basis()));
-        log_policy_error(&self.basis);
-        self.published.send_replace(Arc::clone(&self.basis));
+        let before = std::mem::replace(&mut self.input, Arc::clone(delta.netmap_input()));
+        log_policy_error(&self.input);
+        self.published.send_replace(Arc::clone(&self.input));
         let concerns = reset || delta.delta().concerns_clients();
         if reset {
             self.joins = None;
-            self.subscribers.send(&Item::Reset(before, self.basis.version()));
+            self.subscribers.send(&Item::Reset(before, self.input.version()));
         } else if concerns {
             self.send_delta(Arc::new(delta)).await;
         }
@@ -361,11 +361,11 @@ async fn wake_on_change(mut service: watch::Receiver<ServiceState>, subscribers:
     }
 }
 
-/// Computes the next basis and the delta that leads to it. `before` contains the paths of the first
-/// reports, and the next basis contains the paths of the second. Also returns true if streams need a
-/// full netmap instead of the delta.
+/// Computes the next input and the delta that leads to it. `before` contains the paths of the first
+/// reports, and the next input contains the paths of the second. Also returns true if streams need
+/// a full netmap instead of the delta.
 fn compute_delta(
-    before: Arc<Basis>,
+    before: Arc<NetmapInput>,
     index: u64,
     mut state: Arc<State>,
     [old_reports, reports]: &[Reports; 2],
@@ -386,7 +386,7 @@ fn compute_delta(
     change.users.extend(users);
     let is_local = reset || !reported.is_empty() || has_expired_access(&before, now);
     let (mut after, change) = match reset {
-        true => (Basis::of(index, state), change),
+        true => (NetmapInput::of(index, state), change),
         false => before.follow(index, state, change),
     };
     after.revision = before.revision + u64::from(is_local);
@@ -394,15 +394,15 @@ fn compute_delta(
     (SharedDelta::new(delta), reset)
 }
 
-/// Returns true if a basis has a request for access whose time has passed.
-fn has_expired_access(basis: &Basis, now: Timestamp) -> bool {
-    basis.state.next_access_change().is_some_and(|at| at <= now)
+/// Returns true if an input has a request for access whose time has passed.
+fn has_expired_access(input: &NetmapInput, now: Timestamp) -> bool {
+    input.state.next_access_change().is_some_and(|at| at <= now)
 }
 
 /// Logs a policy in force that this version cannot apply: it may be from a later version, or older
 /// than a check that was added since.
-fn log_policy_error(basis: &Basis) {
-    if let Some(errors) = basis.engine.parse_errors() {
+fn log_policy_error(input: &NetmapInput) {
+    if let Some(errors) = input.engine.parse_errors() {
         tracing::error!(%errors, "cannot apply the policy in force; all access is denied");
     }
 }

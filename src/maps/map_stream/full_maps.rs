@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hydrascale_net::cpu_share::CpuShare;
 use hydrascale_net::queue::Queue;
-use hydrascale_netmap::{Basis, Encoding, FullMapBuilder, NetmapConfig, Page};
+use hydrascale_netmap::{Encoding, FullMapBuilder, NetmapConfig, NetmapInput, Page};
 use hydrascale_state::Node;
 use hydrascale_types::tailcfg::MapResponse;
 use hydrascale_types::{NodeId, Timestamp};
@@ -109,10 +109,10 @@ impl FullMaps {
         self.compute_limit.run(build).await
     }
 
-    /// Returns the state to build full maps from, applied up to `needed` at least, as `basis` is.
+    /// Returns the state to build full maps from, applied up to `needed` at least, as `input` is.
     pub(super) fn newest(
         &self,
-        basis: Arc<Basis>,
+        input: Arc<NetmapInput>,
         config: Arc<NetmapConfig>,
         needed: u64,
         now: Timestamp,
@@ -121,14 +121,14 @@ impl FullMaps {
         let is_recent = |full_map: &&Arc<SharedFullMap>| {
             let builder = full_map.builder();
             Arc::ptr_eq(&full_map.config, &config)
-                && builder.basis.index >= needed
-                && builder.basis.revision == basis.revision
+                && builder.input.index >= needed
+                && builder.input.revision == input.revision
                 && now < builder.now.saturating_add(STATE_AGE_MAX)
         };
         if let Some(full_map) = newest.as_ref().filter(is_recent) {
             return Arc::clone(full_map);
         }
-        let builder = FullMapBuilder::new(basis, now);
+        let builder = FullMapBuilder::new(input, now);
         let full_map = Arc::new(SharedFullMap::new(builder, config, self.metrics.clone()));
         *newest = Some(Arc::clone(&full_map));
         full_map

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_netmap::{Basis, Delta};
+use hydrascale_netmap::{Delta, NetmapInput};
 use hydrascale_state::{Change, NodeChange};
 use hydrascale_types::{NodeId, Timestamp};
 use tokio::time::Instant;
@@ -19,8 +19,8 @@ pub(super) const JOIN_DELAY_MAX: Duration = Duration::from_millis(500);
 pub(super) struct Joins {
     /// Time at which they are announced at the latest.
     pub(super) deadline: Instant,
-    before: Arc<Basis>,
-    after: Arc<Basis>,
+    before: Arc<NetmapInput>,
+    after: Arc<NetmapInput>,
     change: Change,
 }
 
@@ -46,11 +46,11 @@ impl Joins {
             return false;
         }
         self.change.merge(change.clone());
-        self.after = Arc::clone(delta.basis());
+        self.after = Arc::clone(delta.netmap_input());
         true
     }
 
-    /// Returns the version of the last basis without the new nodes.
+    /// Returns the version of the last input without the new nodes.
     pub(super) fn version_before(&self) -> u64 {
         self.before.version()
     }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use hydrascale_netmap::{Basis, FeatureConfig, FunnelProblem};
+use hydrascale_netmap::{FeatureConfig, FunnelProblem, NetmapInput};
 use hydrascale_types::tailcfg::{DisplayMessage, DisplayMessageAction, MapResponse, Severity};
 use hydrascale_types::{NodeId, Release, Timestamp};
 
@@ -49,12 +49,12 @@ impl Notices {
     /// warning about its key begins, if that is later than `now`.
     pub(super) fn of(
         features: &FeatureConfig,
-        basis: &Basis,
+        input: &NetmapInput,
         node: NodeId,
         release: Option<Release>,
         now: Timestamp,
     ) -> (Self, Option<Timestamp>) {
-        let state = &basis.state;
+        let state = &input.state;
         let settings = features.settings(state);
         let account = AccountNotice::of(state, node);
         let above =
@@ -77,7 +77,7 @@ impl Notices {
             key_expiry: expiry.filter(|_| wait.is_none()),
             shielded_role: valid.and_then(|stored| state.shielded_role(stored)),
             // A node without access has another message about that.
-            funnel: (basis.funnel_problem(node))
+            funnel: (input.funnel_problem(node))
                 .filter(|problem| *problem != FunnelProblem::NoAccess),
         };
         (notices, wait.map(|wait| now.saturating_add(wait)))

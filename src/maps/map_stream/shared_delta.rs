@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hydrascale_netmap::{
-    Audience, Basis, Delta, DeltaFrames, Encoding, Group, NetmapConfig, Outline,
+    Audience, Delta, DeltaFrames, Encoding, Group, NetmapConfig, NetmapInput, Outline,
 };
 use hydrascale_state::Node;
 use hydrascale_types::NodeId;
@@ -40,9 +40,9 @@ impl SharedDelta {
         }
     }
 
-    /// Returns the basis after the change.
-    pub(super) const fn basis(&self) -> &Arc<Basis> {
-        self.delta.basis()
+    /// Returns the input after the change.
+    pub(super) const fn netmap_input(&self) -> &Arc<NetmapInput> {
+        self.delta.netmap_input()
     }
 
     pub(super) const fn delta(&self) -> &Delta {
@@ -155,7 +155,7 @@ mod tests {
     }
 
     fn frame(net: &Netmaps, delta: &SharedDelta, viewer: u64, encoding: Encoding) -> Bytes {
-        let viewer = delta.basis().state.node(NodeId(viewer)).unwrap();
+        let viewer = delta.netmap_input().state.node(NodeId(viewer)).unwrap();
         match delta.frames_for(&net.config, viewer, encoding).0 {
             DeltaFrames::Frames(frame) => frame,
             other @ (DeltaFrames::Empty | DeltaFrames::Pieces(_) | DeltaFrames::FullMap(_)) => {
@@ -168,7 +168,7 @@ mod tests {
     fn a_patch_is_encoded_once_for_all_but_the_node_that_it_is_about() {
         let mut net = tailnet();
         let delta = moved(&mut net);
-        let own = delta.basis().state.node(NodeId(2)).unwrap();
+        let own = delta.netmap_input().state.node(NodeId(2)).unwrap();
         assert_eq!(delta.frames_for(&net.config, own, Encoding::Zstd).0, DeltaFrames::Empty);
         let frames = [1, 3, 4].map(|id| frame(&net, &delta, id, Encoding::Zstd));
         assert!(frames.iter().all(|frame| frame.as_ptr() == frames[0].as_ptr()));
@@ -202,7 +202,7 @@ mod tests {
         net.join(5, 15, "bob").unwrap();
         let heavy = SharedDelta::new(net.take_delta());
         assert!(heavy.is_heavy_for(NodeId(1), Encoding::Raw));
-        let viewer = heavy.basis().state.node(NodeId(1)).unwrap();
+        let viewer = heavy.netmap_input().state.node(NodeId(1)).unwrap();
         heavy.frames_for(&net.config, viewer, Encoding::Raw);
         let own = heavy.delta.may_change_own_results_of(NodeId(2));
         assert_eq!(heavy.is_heavy_for(NodeId(2), Encoding::Raw), own);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hydrascale_machine::{Bug, is_planted};
 use hydrascale_netmap::{
-    Basis, DeltaFrames, Encoding, NetmapConfig, encode, logout_message, rebuild_message,
+    DeltaFrames, Encoding, NetmapConfig, NetmapInput, encode, logout_message, rebuild_message,
 };
 use hydrascale_state::{Node, State};
 use hydrascale_types::tailcfg::{MapResponse, PingRequest, TkaInfo};
@@ -54,14 +54,14 @@ pub(super) struct MapStream {
     request: StreamRequest,
     /// Key of the node when the stream started; the stream ends when the node gets another one.
     node_key: Option<NodeKey>,
-    /// [`Basis::version`] of the last message. No later change has concerned the client, apart from those
-    /// in its queue.
+    /// [`NetmapInput::version`] of the last message. No later change has concerned the client,
+    /// apart from those in its queue.
     sent_version: u64,
     /// State in which the node was found; `None` after the first full map.
     found: Option<Arc<State>>,
-    /// Basis of the client's netmap, so that no list of sent peers is needed. `None` while the stream
-    /// waits for a change, because it would keep an old state in memory.
-    basis: Option<Arc<Basis>>,
+    /// Input of the client's netmap, so that no list of sent peers is needed. `None` while the
+    /// stream waits for a change, because it would keep an old state in memory.
+    input: Option<Arc<NetmapInput>>,
     service: ServiceState,
     /// True if the last full map was for an expired node, which gets no deltas.
     is_expired: bool,
@@ -118,7 +118,7 @@ impl MapStream {
             node_key,
             sent_version: 0,
             found: Some(found),
-            basis: None,
+            input: None,
             service: ServiceState::Normal,
             is_expired: false,
             has_unstored_filter: false,
@@ -139,9 +139,9 @@ impl MapStream {
     pub(super) fn full_map(&mut self, shared: &SharedFullMap, service: ServiceState) -> Step {
         let builder = shared.builder();
         let config = shared.config();
-        let basis = &builder.basis;
-        let Some(viewer) = self.viewer(&basis.state) else {
-            return self.end(config, &basis.state, builder.now);
+        let input = &builder.input;
+        let Some(viewer) = self.viewer(&input.state) else {
+            return self.end(config, &input.state, builder.now);
         };
         let is_expired = builder.is_expired(viewer);
         let (mut message, mut peers) = if is_expired {
@@ -157,16 +157,16 @@ impl MapStream {
             // An empty peer list removes no peers: removed peers must be listed.
             message.peers_removed = self.sent_peers();
         }
-        self.is_duplicated = basis.state.is_duplicated(viewer.id);
-        self.update_notices(config, basis, builder.now);
+        self.is_duplicated = input.state.is_duplicated(viewer.id);
+        self.update_notices(config, input, builder.now);
         let has_notices = self.notices != Notices::default();
         let has_own = self.is_duplicated || has_notices || self.has_new_warnings();
         if service.warns() || self.service.warns() || has_own {
             self.announce(service, &mut message);
         }
         (self.service, self.is_expired) = (service, is_expired);
-        self.sent_version = basis.version();
-        self.basis = Some(Arc::clone(basis));
+        self.sent_version = input.version();
+        self.input = Some(Arc::clone(input));
         (self.found, self.has_unstored_filter) = (None, false);
         Step::Send(shared.frame(viewer, &message, &peers, self.encoding()))
     }
@@ -181,14 +181,14 @@ impl MapStream {
         self.found.is_none()
     }
 
-    /// Drops the basis, when the client has all changes that concern it.
+    /// Drops the input, when the client has all changes that concern it.
     pub(super) fn rest(&mut self) {
-        self.basis = None;
+        self.input = None;
     }
 
-    /// Continues at the basis before the next change that concerns the client.
-    pub(super) fn resume(&mut self, before: &Arc<Basis>) {
-        self.basis.get_or_insert_with(|| Arc::clone(before));
+    /// Continues at the input before the next change that concerns the client.
+    pub(super) fn resume(&mut self, before: &Arc<NetmapInput>) {
+        self.input.get_or_insert_with(|| Arc::clone(before));
     }
 
     /// Returns true if the client needs [`Self::store_filter`].
@@ -214,9 +214,9 @@ impl MapStream {
         delta: &SharedDelta,
         now: Timestamp,
     ) -> Step {
-        let basis = delta.basis();
+        let input = delta.netmap_input();
         let Some((frames, has_unstored_filter)) = self.frames(config, delta, now) else {
-            return self.end(config, &basis.state, now);
+            return self.end(config, &input.state, now);
         };
         let step = match frames {
             DeltaFrames::Empty => Step::Idle,
@@ -225,14 +225,14 @@ impl MapStream {
             // `sent_version` does not change: the full map advances it.
             DeltaFrames::FullMap(first) => return Step::SendFullMap(first),
         };
-        self.sent_version = basis.version();
-        self.basis = Some(Arc::clone(basis));
+        self.sent_version = input.version();
+        self.input = Some(Arc::clone(input));
         self.has_unstored_filter |= has_unstored_filter;
         if self.has_funnel || delta.may_change_user_of(self.request.node_id) {
-            self.update_notices(config, basis, now);
+            self.update_notices(config, input, now);
         }
         if delta.changes_duplicates() {
-            self.is_duplicated = basis.state.is_duplicated(self.request.node_id);
+            self.is_duplicated = input.state.is_duplicated(self.request.node_id);
         }
         step
     }
@@ -244,12 +244,17 @@ impl MapStream {
     }
 
     /// Computes the messages for the user.
-    pub(super) fn update_notices(&mut self, config: &NetmapConfig, basis: &Basis, now: Timestamp) {
-        let node = basis.state.node(self.request.node_id);
+    pub(super) fn update_notices(
+        &mut self,
+        config: &NetmapConfig,
+        input: &NetmapInput,
+        now: Timestamp,
+    ) {
+        let node = input.state.node(self.request.node_id);
         self.has_funnel = node.is_some_and(|node| node.hostinfo.ingress_enabled);
         let request = &self.request;
         (self.notices, self.warn_at) =
-            Notices::of(&config.features, basis, request.node_id, request.release, now);
+            Notices::of(&config.features, input, request.node_id, request.release, now);
     }
 
     /// Returns the frames of a delta, and true if the client does not store their packet filter;
@@ -266,7 +271,7 @@ impl MapStream {
         {
             return Some((shared, false));
         }
-        let state = &delta.basis().state;
+        let state = &delta.netmap_input().state;
         let viewer = self.viewer(state)?;
         Some(match (self.is_expired, viewer.is_expired(state.effective_now(now))) {
             (false, false) => delta.frames_for(config, viewer, self.encoding()),
@@ -323,7 +328,7 @@ impl MapStream {
     /// before the first map: clients treat an answer without a message as a fault, and retry.
     fn end(&self, config: &NetmapConfig, state: &State, now: Timestamp) -> Step {
         let id = self.request.node_id;
-        let sent = self.basis.as_ref().map(|basis| &basis.state);
+        let sent = self.input.as_ref().map(|input| &input.state);
         let before = sent.or(self.found.as_ref());
         match before.and_then(|before| Some((before, before.node(id)?))) {
             Some((before, node)) if state.node(id).is_none() => {
@@ -337,8 +342,8 @@ impl MapStream {
     /// Returns the peers that the client has.
     fn sent_peers(&self) -> Vec<NodeId> {
         let id = self.request.node_id;
-        let basis = self.basis.iter().filter(|_| !self.is_expired);
-        let peers = basis.flat_map(|basis| basis.engine.peers(id));
+        let input = self.input.iter().filter(|_| !self.is_expired);
+        let peers = input.flat_map(|input| input.engine.peers(id));
         peers.collect()
     }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use hydrascale_netmap::{Audience, Basis};
+use hydrascale_netmap::{Audience, NetmapInput};
 use hydrascale_types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -16,7 +16,7 @@ pub(super) const DELTAS_KEPT: usize = 256;
 /// Number of items for which an empty queue keeps its memory.
 const CAPACITY_KEPT: usize = 4;
 
-/// Step from one basis to a later one.
+/// Step from one input to a later one.
 #[derive(Clone, Debug)]
 pub(super) enum Item {
     /// A delta for the streams that have not passed its start.
@@ -24,13 +24,13 @@ pub(super) enum Item {
     /// The same, but only for the streams that started after this version. The others do not know the
     /// nodes that it changes, and get them later in one delta ([`super::joins::Joins`]).
     Joining(Arc<SharedDelta>, u64),
-    /// Anything may have changed from this basis up to this version: streams send a new full map.
-    Reset(Arc<Basis>, u64),
+    /// Anything may have changed from this input up to this version: streams send a new full map.
+    Reset(Arc<NetmapInput>, u64),
 }
 
 impl Item {
-    /// Returns the basis that a client has before this item.
-    pub(super) fn before(&self) -> &Arc<Basis> {
+    /// Returns the input that a client has before this item.
+    pub(super) fn before(&self) -> &Arc<NetmapInput> {
         match self {
             Self::Delta(delta) | Self::Joining(delta, _) => delta.delta().before(),
             Self::Reset(before, _) => before,
@@ -39,7 +39,7 @@ impl Item {
 
     fn version(&self) -> u64 {
         match self {
-            Self::Delta(delta) | Self::Joining(delta, _) => delta.basis().version(),
+            Self::Delta(delta) | Self::Joining(delta, _) => delta.netmap_input().version(),
             Self::Reset(_, version) => *version,
         }
     }

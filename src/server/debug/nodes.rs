@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::view::{Rendered, View, json, needs_node};
 
 pub(super) fn store(view: &View) -> Rendered {
-    let (state, engine) = (&view.basis.state, &view.basis.engine);
+    let (state, engine) = (&view.input.state, &view.input.engine);
     if view.wants_json {
         return view.object(|node| (node.id.to_string(), describe(state, node)));
     }
@@ -67,7 +67,7 @@ pub(super) fn streams(view: &View) -> Rendered {
     let mut nodes = BTreeMap::new();
     let mut text = String::new();
     let mut connected = 0;
-    for stream in view.basis.state.map_streams() {
+    for stream in view.input.state.map_streams() {
         let id = stream.node_id;
         let replica = stream.replica.0;
         let is_open = stream.closed_at.is_none();
@@ -88,10 +88,10 @@ pub(super) fn streams(view: &View) -> Rendered {
 pub(super) fn full_map(view: &View) -> Rendered {
     let node = view
         .selection
-        .find(&view.basis.state)?
+        .find(&view.input.state)?
         .ok_or_else(|| needs_node("this page shows the full map of one node"))?;
     let config = view.config.netmap();
-    let builder = FullMapBuilder::new(Arc::clone(&view.basis), view.now);
+    let builder = FullMapBuilder::new(Arc::clone(&view.input), view.now);
     let (message, peers) = builder.message(&config, node);
     let layout = builder.pages(node, &peers, Encoding::Raw);
     let pages = layout.iter().map(|(page, _)| builder.page(&config, node.id, page));

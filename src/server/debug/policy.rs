@@ -17,7 +17,7 @@ pub(super) fn filter(view: &View) -> Rendered {
     let mut seen = BTreeSet::new();
     let rules = view.for_nodes(|node| {
         let mut lines = String::new();
-        for rule in view.basis.engine.filter(node.id) {
+        for rule in view.input.engine.filter(node.id) {
             let line = format!("\n  {},", serde_json::to_string(&rule)?);
             if !seen.contains(&line) {
                 lines += &line;
@@ -33,16 +33,16 @@ pub(super) fn ssh(view: &View) -> Rendered {
     view.object(|node| {
         let key =
             format!("id:{} hostname:{} givenname:{}", node.id, node.hostname, node.given_name);
-        (key, view.basis.engine.ssh_policy(node.id))
+        (key, view.input.engine.ssh_policy(node.id))
     })
 }
 
 pub(super) fn summary(view: &View) -> Rendered {
-    let engine = &view.basis.engine;
+    let engine = &view.input.engine;
     let errors = engine.parse_errors().map(ToString::to_string);
     let text = format!(
         "Version: {}\nClasses of nodes with equal peers: {}\nErrors: {}\n\nPolicy:\n{}\n",
-        view.basis.state.current_policy_version(),
+        view.input.state.current_policy_version(),
         engine.class_count(),
         errors.as_deref().unwrap_or("none"),
         stored(view),
@@ -51,5 +51,5 @@ pub(super) fn summary(view: &View) -> Rendered {
 }
 
 fn stored(view: &View) -> &str {
-    view.basis.state.policy().map_or("", |policy| &policy.text)
+    view.input.state.policy().map_or("", |policy| &policy.text)
 }

@@ -9,7 +9,7 @@ use serde_json::json;
 use super::view::{Rendered, View, pretty};
 
 pub(super) fn overview(view: &View) -> Rendered {
-    let state = &view.basis.state;
+    let state = &view.input.state;
     let total = state.node_count();
     let online = state.nodes().filter(|node| state.is_connected(node)).count();
     let expired = state.nodes().filter(|node| node.is_expired(view.now)).count();
@@ -20,7 +20,7 @@ pub(super) fn overview(view: &View) -> Rendered {
         *users.entry(user.map_or("tagged-devices", |user| &user.name)).or_default() += 1;
     }
     let user_count = state.users().count();
-    let regions = view.basis.derp_map().regions.unwrap_or_default().len();
+    let regions = view.input.derp_map().regions.unwrap_or_default().len();
     let routes = primary_routes(state).len();
     let mut text = format!(
         "Nodes: {total} total\n  - Online: {online}\n  - Expired: {expired}\n  \
@@ -53,7 +53,7 @@ pub(super) fn config(view: &View) -> Rendered {
 }
 
 pub(super) fn derp(view: &View) -> Rendered {
-    let regions = view.basis.derp_map().regions.unwrap_or_default();
+    let regions = view.input.derp_map().regions.unwrap_or_default();
     let mut text = format!("Total Regions: {}\n", regions.len());
     let mut value = json!({"configured": !regions.is_empty(), "total_regions": regions.len()});
     for (id, region) in regions {
@@ -75,7 +75,7 @@ pub(super) fn derp(view: &View) -> Rendered {
 }
 
 pub(super) fn routes(view: &View) -> Rendered {
-    let state = &view.basis.state;
+    let state = &view.input.state;
     let mut available = BTreeMap::<_, Vec<_>>::new();
     for node in state.nodes().filter(|node| state.is_connected(node)) {
         for route in &node.approved_routes {
@@ -96,7 +96,7 @@ pub(super) fn routes(view: &View) -> Rendered {
 
 /// Shows no auth id: it is the secret of its login.
 pub(super) fn logins(view: &View) -> Rendered {
-    let state = &view.basis.state;
+    let state = &view.input.state;
     let seconds = state.settings().map_or(0, |settings| settings.login_ttl.as_secs());
     Ok(pretty(&json!({
         "type": "replicated",

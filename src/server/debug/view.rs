@@ -9,7 +9,7 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use hydrascale_config::Config;
-use hydrascale_netmap::Basis;
+use hydrascale_netmap::NetmapInput;
 use hydrascale_state::{Node, State};
 use hydrascale_types::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -50,7 +50,7 @@ impl Selection {
 
 /// State and request from which a page is rendered.
 pub(super) struct View {
-    pub(super) basis: Arc<Basis>,
+    pub(super) input: Arc<NetmapInput>,
     pub(super) config: Arc<Config>,
     pub(super) now: Timestamp,
     pub(super) selection: Selection,
@@ -64,11 +64,11 @@ impl View {
         &self,
         mut render: impl FnMut(&Node) -> serde_json::Result<String>,
     ) -> Result<String, Failure> {
-        if let Some(node) = self.selection.find(&self.basis.state)? {
+        if let Some(node) = self.selection.find(&self.input.state)? {
             return render(node).map_err(failed);
         }
         let mut text = String::new();
-        for node in self.basis.state.nodes() {
+        for node in self.input.state.nodes() {
             text += &render(node).map_err(failed)?;
             if text.len() > PAGE_BYTES_MAX || self.started.elapsed() > PAGE_TIME_MAX {
                 return Err(needs_node("this page is too large for all nodes"));

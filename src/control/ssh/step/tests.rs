@@ -75,8 +75,8 @@ impl Checks {
 
     fn decide_by(&self, is_fresh: bool, request: &LoginRequest, has_waited: bool) -> Step {
         let state = Arc::new(self.net.state.clone());
-        let basis = Arc::new(Basis::of(self.net.index, state));
-        let local = LocalState { basis, is_fresh };
+        let input = Arc::new(NetmapInput::of(self.net.index, state));
+        let local = LocalState { input, is_fresh };
         decide(&local, DST_MACHINE, request, has_waited, self.net.now)
     }
 

@@ -37,7 +37,7 @@ impl Audience {
 }
 
 impl Delta {
-    /// Computes the audience. The netmap of every other viewer is equal in both bases.
+    /// Computes the audience. The netmap of every other viewer is equal in both inputs.
     pub fn audience(&self) -> Audience {
         let Some(mut nodes) = self.audience_of_policy().filter(|_| !self.is_in_all_maps()) else {
             return Audience::Everyone;

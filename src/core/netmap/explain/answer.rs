@@ -17,11 +17,11 @@ const ACCEPT_ROUTES: [&str; 4] = ["android", "iOS", "macOS", "windows"];
 impl Answer {
     /// Returns the answer for one pair; `is_only` is true if the question has no other.
     pub(super) fn of(way: &Way<'_>, finding: Finding<'_>, is_only: bool) -> Self {
-        let basis = way.context.basis;
+        let input = way.context.input;
         let allowed = !way.reached.is_empty();
         let steps = steps(way, &finding, is_only);
         let routers = Truncated::of(way.offers.iter().enumerate(), |(number, offer)| {
-            RouterReport::of(offer, number == 0 && way.gets_route(offer), &basis.state)
+            RouterReport::of(offer, number == 0 && way.gets_route(offer), &input.state)
         });
         let nodes = way.src.node.zip(way.dst.node);
         Self {
@@ -32,8 +32,8 @@ impl Answer {
                 (false, false) => Verdict::Blocked,
             },
             pairs: vec![PairReport {
-                src: EndReport::of(way.src, &basis.state),
-                dst: EndReport::of(way.dst, &basis.state),
+                src: EndReport::of(way.src, &input.state),
+                dst: EndReport::of(way.dst, &input.state),
             }],
             more_pairs: 0,
             obstacle: steps.iter().position(|step| step.problem.is_some()),
@@ -44,7 +44,7 @@ impl Answer {
             more_close: finding.close.more,
             logins: finding.logins.shown,
             more_logins: finding.logins.more,
-            visible: nodes.map(|(src, dst)| basis.engine.sees(src, dst)),
+            visible: nodes.map(|(src, dst)| input.engine.sees(src, dst)),
             reverse: finding.reverse,
             routers: routers.shown,
             more_routers: routers.more,
@@ -131,7 +131,7 @@ impl RouterReport {
 
 /// Returns facts that do not decide the verdict, such as settings that the server cannot see.
 fn notes(way: &Way<'_>, is_only: bool) -> Vec<String> {
-    let state = &way.context.basis.state;
+    let state = &way.context.input.state;
     let sender = way.sender.node();
     let receiver = way.receiver.node();
     let route = match way.receiver {

@@ -54,10 +54,10 @@ impl<'a> NodeContext<'a> {
         address: IpAddr,
         exit_node: Option<NodeId>,
     ) -> Option<Hop<'a>> {
-        let basis = self.basis;
-        let peers: Vec<&Node> = match basis.state.node_by_ip(address) {
+        let input = self.input;
+        let peers: Vec<&Node> = match input.state.node_by_ip(address) {
             Some(owner) => vec![owner],
-            None => basis.peers(viewer).collect(),
+            None => input.peers(viewer).collect(),
         };
         let hops = peers.into_iter().filter_map(|node| {
             let leads = |route: &IpNet| {
@@ -66,7 +66,7 @@ impl<'a> NodeContext<'a> {
             // Most peers have no route, and are not worth being built.
             let is_owner =
                 [node.ipv4.map(IpAddr::from), node.ipv6.map(IpAddr::from)].contains(&Some(address));
-            if !is_owner && !basis.routes(viewer.id, node.id).iter().any(leads) {
+            if !is_owner && !input.routes(viewer.id, node.id).iter().any(leads) {
                 return None;
             }
             let peer = self.usable_peer(viewer, node)?;
@@ -82,9 +82,9 @@ impl<'a> NodeContext<'a> {
 
     /// Returns a peer as a viewer gets it, unless the viewer does not get it or ignores it.
     fn usable_peer(self, viewer: &Node, node: &Node) -> Option<tailcfg::Node> {
-        let peer = self.peer(node, self.basis.routes(viewer.id, node.id));
-        let is_sent = !viewer.is_expired(self.now) && self.basis.engine.sees(viewer.id, node.id);
-        let is_locked = self.basis.state.lock().enabled().is_some();
+        let peer = self.peer(node, self.input.routes(viewer.id, node.id));
+        let is_sent = !viewer.is_expired(self.now) && self.input.engine.sees(viewer.id, node.id);
+        let is_locked = self.input.state.lock().enabled().is_some();
         let is_signed = peer.key_signature.is_some() || !is_locked;
         (is_sent && is_signed && !peer.expired).then_some(peer)
     }
@@ -105,7 +105,7 @@ impl<'a> NodeContext<'a> {
 
     /// Returns true if the destination of a packet is the node, or its client passes the packet on.
     fn handles(self, node: &Node, packet: Packet) -> bool {
-        let mut services = self.basis.engine.services_hosted_by(node.id);
+        let mut services = self.input.engine.services_hosted_by(node.id);
         if let Some(service) = services.find(|service| service.addresses.contains(&packet.dst)) {
             let missing = self.unserved_port(node, &service.name, packet.connection);
             return missing.is_none();
@@ -122,7 +122,7 @@ impl<'a> NodeContext<'a> {
         service: &str,
         connection: Connection,
     ) -> Option<String> {
-        let served = &self.basis.state.services().advertised(host.id, service)?.ports;
+        let served = &self.input.state.services().advertised(host.id, service)?.ports;
         let port = connection.port?;
         let protocol_name = connection.protocol_name();
         let protocols =
@@ -133,7 +133,7 @@ impl<'a> NodeContext<'a> {
     }
 
     fn filter_accepts(self, node: &Node, packet: Packet) -> bool {
-        let filter = self.basis.filter(node.id);
+        let filter = self.input.filter(node.id);
         filter.iter().any(|rule| accepts(rule, packet))
     }
 }

@@ -28,7 +28,7 @@ pub(super) fn resolve(
 /// Returns the targets of a name as it is, or else below the first search domain that has it.
 fn search(context: NodeContext<'_>, name: &str) -> BTreeSet<String> {
     let config = &context.config.dns;
-    let settings = DnsSettings::of(config, &context.basis.state);
+    let settings = DnsSettings::of(config, &context.input.state);
     let domains = std::iter::once(&config.base_domain).chain(settings.search_domains.iter());
     let longer = domains.map(|domain| format!("{name}.{}", normal_domain(domain)));
     let names = std::iter::once(name.to_owned()).chain(longer);
@@ -40,7 +40,7 @@ fn search(context: NodeContext<'_>, name: &str) -> BTreeSet<String> {
 /// a full name.
 fn targets(context: NodeContext<'_>, name: &str) -> BTreeSet<String> {
     let config = &context.config.dns;
-    let state = &context.basis.state;
+    let state = &context.input.state;
     if let Some(node) = node_by_name(state, name, &config.base_domain) {
         return [node.id.to_string()].into();
     }

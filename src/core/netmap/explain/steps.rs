@@ -64,7 +64,7 @@ pub(super) fn steps(way: &Way<'_>, finding: &Finding<'_>, names_ends: bool) -> V
 impl Walk<'_> {
     fn add(&mut self, stage: Stage, subject: Subject<'_>, text: String, remedy: Option<Remedy>) {
         let Subject { node, name } = subject;
-        let state = &self.way.context.basis.state;
+        let state = &self.way.context.input.state;
         self.steps.push(Step {
             stage,
             nodes: Vec::from_iter(node.map(|node| node.id.to_string())),
@@ -93,7 +93,7 @@ impl Walk<'_> {
     }
 
     fn account(&mut self, stage: Stage, node: &Node, subject: Subject<'_>) {
-        let state = &self.way.context.basis.state;
+        let state = &self.way.context.input.state;
         let Some(user) = node.user_id.and_then(|id| state.user(id)) else {
             return;
         };
@@ -142,7 +142,7 @@ impl Walk<'_> {
             let text = "source and destination have no address of the same family".to_owned();
             return self.add(Stage::Node, Subject::NONE, text, Some(Remedy::UseOneFamily));
         }
-        let engine = &self.way.context.basis.engine;
+        let engine = &self.way.context.input.engine;
         for (carrier, subject) in ends {
             if let Carrier::Own(node) = carrier
                 && usable.iter().all(|ip| ip.is_ipv4())
@@ -201,7 +201,7 @@ impl Walk<'_> {
     }
 
     fn lock(&mut self, subject: Subject<'_>) {
-        let lock = self.way.context.basis.state.lock();
+        let lock = self.way.context.input.state.lock();
         let Some(node) = subject.node.filter(|_| lock.enabled().is_some()) else {
             return;
         };
@@ -216,7 +216,7 @@ impl Walk<'_> {
         let Some(node) = subject.node else {
             return;
         };
-        let (text, remedy) = match self.way.context.basis.state.is_online(node.id) {
+        let (text, remedy) = match self.way.context.input.state.is_online(node.id) {
             true => ("is online", None),
             false => ("is offline", Some(Remedy::ConnectNode)),
         };

@@ -86,7 +86,7 @@ impl<'a> Way<'a> {
         };
         match self.receiver {
             Carrier::Own(node) => node.id == sender.id,
-            Carrier::Host(service, _) => self.context.basis.services.serves(sender.id, service),
+            Carrier::Host(service, _) => self.context.input.services.serves(sender.id, service),
             Carrier::Router(..) => {
                 let longest = self.offers.iter().map(|offer| offer.route.prefix_len()).max();
                 let is_alone = self.offers.iter().all(|offer| offer.node.id == sender.id);
@@ -100,7 +100,7 @@ impl<'a> Way<'a> {
 
     /// Puts the route first that needs the least to carry the connection.
     fn sort_offers(&mut self, finding: &Finding<'_>) {
-        let basis = self.context.basis;
+        let input = self.context.input;
         let sender = self.sender.node();
         let exit_node = sender.and_then(reported_exit_node).flatten();
         let mut offers = std::mem::take(&mut self.offers);
@@ -113,9 +113,9 @@ impl<'a> Way<'a> {
                 offer.is_exit() && exit_node != Some(offer.node.id),
                 !offer.is_approved,
                 !self.gets_route(offer),
-                !basis.primary(offer.node.id).contains(&offer.route),
+                !input.primary(offer.node.id).contains(&offer.route),
             ];
-            let availability = basis.state.availability(offer.node.id);
+            let availability = input.state.availability(offer.node.id);
             (flaws, availability, Reverse(offer.route.prefix_len()))
         });
         self.offers = offers;
@@ -123,12 +123,12 @@ impl<'a> Way<'a> {
 
     /// Returns true if the netmap of the sender has a route.
     pub(super) fn gets_route(&self, offer: &Offer<'_>) -> bool {
-        let basis = self.context.basis;
+        let input = self.context.input;
         let router = offer.node.id;
         self.sender.node().is_some_and(|sender| {
-            let routes = basis.routes(sender.id, router);
-            let mut carried = basis.state.carried_by(offer.route).into_iter();
-            basis.engine.sees(sender.id, router) && carried.any(|route| routes.contains(&route))
+            let routes = input.routes(sender.id, router);
+            let mut carried = input.state.carried_by(offer.route).into_iter();
+            input.engine.sees(sender.id, router) && carried.any(|route| routes.contains(&route))
         })
     }
 
@@ -177,22 +177,22 @@ impl<'a> Way<'a> {
 
     /// Returns the node that needs the least to host a service for the sender.
     fn best_host(&self, service: &Service) -> Option<&'a Node> {
-        let basis = self.context.basis;
-        let services = basis.state.services();
+        let input = self.context.input;
+        let services = input.state.services();
         let sender = self.sender.node();
         let others = services
             .advertisers(&service.name)
             .filter(|id| sender.is_none_or(|sender| sender.id != *id));
-        let nodes = others.filter_map(|id| basis.state.node(id).map(|node| &**node));
+        let nodes = others.filter_map(|id| input.state.node(id).map(|node| &**node));
         nodes.min_by_key(|node| {
             let advertised = services.advertised(node.id, &service.name);
             let flaws = [
-                !basis.services.serves(node.id, service),
+                !input.services.serves(node.id, service),
                 node.tags.is_empty(),
-                !basis.engine.host_approval(service, node).is_approved(),
+                !input.engine.host_approval(service, node).is_approved(),
                 !advertised.is_some_and(|advertised| advertised.active),
             ];
-            (flaws, basis.state.availability(node.id))
+            (flaws, input.state.availability(node.id))
         })
     }
 }
@@ -200,7 +200,7 @@ impl<'a> Way<'a> {
 impl<'a> Carrier<'a> {
     /// Returns the kind of an end, without a router or host.
     fn of(context: NodeContext<'a>, end: &Endpoint) -> Option<Self> {
-        let state = &context.basis.state;
+        let state = &context.input.state;
         Some(match (end.node, &end.service) {
             (Some(id), _) => Self::Own(state.node(id)?),
             (None, Some(name)) => Self::Host(state.services().get(name)?, None),
@@ -236,7 +236,7 @@ impl<'a> Offer<'a> {
 
 /// Returns the routes that can carry an address, in the order of their nodes.
 fn offers(context: NodeContext<'_>, address: IpAddr) -> Vec<Offer<'_>> {
-    let (state, engine) = (&context.basis.state, &context.basis.engine);
+    let (state, engine) = (&context.input.state, &context.input.engine);
     let carries = |route: &&IpNet| {
         let has_address = |part: &IpNet| part.contains(&address);
         forwards(**route, address) && state.carried_by(**route).iter().any(has_address)
@@ -262,7 +262,7 @@ fn offers(context: NodeContext<'_>, address: IpAddr) -> Vec<Offer<'_>> {
 fn primary_offer(context: NodeContext<'_>, address: IpAddr) -> Option<Offer<'_>> {
     let subnets = offers(context, address).into_iter();
     subnets.filter(|offer| !offer.is_exit()).min_by_key(|offer| {
-        let is_primary = context.basis.state.primary_router(offer.route) == Some(offer.node.id);
+        let is_primary = context.input.state.primary_router(offer.route) == Some(offer.node.id);
         let flaws = [!is_primary, !offer.is_advertised, !offer.is_approved];
         (flaws, Reverse(offer.route.prefix_len()))
     })

@@ -27,7 +27,7 @@ fn tailnet(attribute: &str) -> Netmaps {
 
 fn addresses(net: &mut Netmaps, viewer: NodeId) -> Vec<String> {
     net.take_delta();
-    let map = full_map(&net.basis(), &net.config, viewer, net.now, Encoding::Raw);
+    let map = full_map(&net.netmap_input(), &net.config, viewer, net.now, Encoding::Raw);
     let records = map.dns_config.unwrap().extra_records.into_iter();
     records.filter(|record| record.name == NAME).map(|record| record.value).collect()
 }

@@ -39,7 +39,7 @@ fn a_posture_attribute_does_not_count_for_another_node_with_the_same_hostinfo() 
         "grants": [{"src": ["*"], "dst": ["*"], "ip": ["22"], "srcPosture": ["posture:ok"]}]}"#;
     pair.net.set_policy(policy);
     pair.flush();
-    let filter = pair.net.basis().engine.filter(BOB);
+    let filter = pair.net.netmap_input().engine.filter(BOB);
     assert_eq!(filter[0].src_ips, ["100.64.0.1", "fd7a:115c:a1e0::1"]);
 }
 
@@ -116,7 +116,7 @@ fn the_id_of_the_tailnet_survives_sealing_and_another_domain() {
     let mut pair = Pair::new(&json!({}));
     let id = own(&pair.alice).stable_tailnet_id.clone().unwrap();
     assert_eq!(pair.alice.peers[&BOB].stable_tailnet_id, None);
-    let digest = blake3::hash(pair.net.basis().state.noise_private_key().unwrap());
+    let digest = blake3::hash(pair.net.netmap_input().state.noise_private_key().unwrap());
     let reseal = pb::ResealNoiseKey {
         noise_private_key: vec![9; 84].into(),
         replaces_digest: digest.as_bytes().to_vec().into(),
@@ -173,7 +173,7 @@ impl Pair {
 
 fn connect(net: &Netmaps, id: NodeId) -> Client {
     let mut client = Client::default();
-    let map = full_map(&net.basis(), &net.config, id, net.now, Encoding::Raw);
+    let map = full_map(&net.netmap_input(), &net.config, id, net.now, Encoding::Raw);
     client.take(map);
     client
 }

@@ -17,7 +17,7 @@ fn a_suspended_router_is_in_no_netmap_and_its_route_moves() {
     for suspended in [true, false] {
         net.suspend(1, suspended);
         let delta = net.take_delta();
-        let map = |id| full_map(delta.basis(), &net.config, id, net.now, Encoding::Raw);
+        let map = |id| full_map(delta.netmap_input(), &net.config, id, net.now, Encoding::Raw);
         let [own, other] = [NodeId(1), NodeId(2)].map(map);
         let results = [
             own.peers.is_empty(),
@@ -40,7 +40,7 @@ fn peers_see_an_expired_node_as_offline_although_it_has_a_map_stream() {
     for (expiry, online) in [(None, true), (Some(0), false)] {
         net.expire(peer, expiry);
         let delta = net.take_delta();
-        let map = full_map(delta.basis(), &net.config, viewer, net.now, Encoding::Raw);
+        let map = full_map(delta.netmap_input(), &net.config, viewer, net.now, Encoding::Raw);
         assert_eq!(map.peers[0].online, Some(online));
     }
 }

@@ -25,7 +25,7 @@ fn only_permitted_nodes_send_queries_and_only_to_connectors_that_the_policy_name
         net.report(id, HOSTINFO);
     }
     let delta = net.take_delta();
-    let map = |id| full_map(&net.basis(), &net.config, id, net.now, Encoding::Raw);
+    let map = |id| full_map(&net.netmap_input(), &net.config, id, net.now, Encoding::Raw);
     let change = |id| {
         let viewer = net.state.node(id).unwrap();
         delta.message(&net.config, viewer, &delta.outline(id)).unwrap()

@@ -256,12 +256,12 @@ impl Viewers {
 
     fn fresh(&self, id: NodeId) -> Option<MapResponse> {
         let net = &self.net;
-        let basis = net.basis();
-        basis.state.node(id)?;
-        Some(full_map(&basis, &net.config, id, net.now, Encoding::Raw))
+        let input = net.netmap_input();
+        input.state.node(id)?;
+        Some(full_map(&input, &net.config, id, net.now, Encoding::Raw))
     }
 
-    /// Opens a map stream whose first message is made from the basis of the last delta.
+    /// Opens a map stream whose first message is made from the input of the last delta.
     fn stream(&mut self, id: NodeId) {
         if let Some(message) = self.fresh(id) {
             let mut client = Client::default();
@@ -287,12 +287,13 @@ impl Viewers {
 
     fn flush(&mut self) {
         let delta = self.net.take_delta();
-        let state = &delta.basis().state;
+        let state = &delta.netmap_input().state;
         self.streams.retain(|id, _| state.node(*id).is_some());
         self.assert_sharing_is_exact(&delta);
         let audience = delta.audience();
         for (id, client) in &mut self.streams {
-            let [old, new] = [delta.before(), delta.basis()].map(|side| side.funnel_problem(*id));
+            let [old, new] =
+                [delta.before(), delta.netmap_input()].map(|side| side.funnel_problem(*id));
             assert!(old == new || audience.contains(*id), "Funnel of node {id}");
             if !audience.contains(*id) {
                 continue;

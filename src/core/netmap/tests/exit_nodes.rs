@@ -21,8 +21,8 @@ fn start() -> (Netmaps, Client) {
     }
     net.take_delta();
     let mut client = Client::default();
-    let basis = net.basis();
-    client.take(full_map(&basis, &net.config, VIEWER, net.now, Encoding::Raw));
+    let input = net.netmap_input();
+    client.take(full_map(&input, &net.config, VIEWER, net.now, Encoding::Raw));
     (net, client)
 }
 

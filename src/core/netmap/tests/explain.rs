@@ -205,7 +205,7 @@ fn offer(case: &mut Case, index: usize, texts: &[&str]) {
 
 fn ask(net: &Netmaps, src: &str, dst: &str) -> Result<Explanation, String> {
     let question = Question::parse(src, dst, None).map_err(|error| error.to_string())?;
-    explain(&net.basis(), &net.config, &question, net.now).map_err(|error| error.to_string())
+    explain(&net.netmap_input(), &net.config, &question, net.now).map_err(|error| error.to_string())
 }
 
 fn answer(net: &Netmaps, src: &str, dst: &str) -> Answer {

@@ -24,7 +24,7 @@ fn followed_and_fresh(net: &mut Netmaps, op: Op) -> (Client, Client) {
     let encoding = Encoding::Raw;
     let fresh = |net: &Netmaps| {
         let mut client = Client::default();
-        let map = full_map(&net.basis(), &net.config, id, net.now, encoding);
+        let map = full_map(&net.netmap_input(), &net.config, id, net.now, encoding);
         client.take(map);
         client
     };

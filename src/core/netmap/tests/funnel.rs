@@ -40,7 +40,7 @@ fn tailnet(policy: &str) -> Netmaps {
 }
 
 fn map(net: &Netmaps, id: NodeId) -> MapResponse {
-    full_map(&net.basis(), &net.config, id, net.now, Encoding::Raw)
+    full_map(&net.netmap_input(), &net.config, id, net.now, Encoding::Raw)
 }
 
 fn peers(net: &Netmaps, id: NodeId) -> Vec<NodeId> {
@@ -48,7 +48,7 @@ fn peers(net: &Netmaps, id: NodeId) -> Vec<NodeId> {
 }
 
 fn published(net: &Netmaps) -> Vec<NodeId> {
-    net.basis().funnel_nodes().map(|node| node.id).collect()
+    net.netmap_input().funnel_nodes().map(|node| node.id).collect()
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn working() -> Netmaps {
 
 fn problem(net: &mut Netmaps) -> Option<FunnelProblem> {
     net.take_delta();
-    net.basis().funnel_problem(PUBLISHED)
+    net.netmap_input().funnel_problem(PUBLISHED)
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn every_way_to_lose_funnel_has_its_problem() {
         let mut net = working();
         change(&mut net);
         assert_eq!(problem(&mut net), Some(expected));
-        assert_eq!(net.basis().funnel_problem(IDLE), None);
+        assert_eq!(net.netmap_input().funnel_problem(IDLE), None);
     }
 }
 

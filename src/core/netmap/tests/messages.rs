@@ -27,7 +27,7 @@ fn tailnet(nodes: u8) -> Netmaps {
 }
 
 fn message_for(net: &Netmaps, delta: &Delta, viewer: NodeId) -> Option<MapResponse> {
-    let viewer = delta.basis().state.node(viewer)?;
+    let viewer = delta.netmap_input().state.node(viewer)?;
     delta.message(&net.config, viewer, &delta.outline(viewer.id))
 }
 
@@ -41,7 +41,7 @@ fn frame(net: &Netmaps, delta: &Delta, viewer: NodeId, encoding: Encoding) -> by
 }
 
 fn full(net: &Netmaps, viewer: NodeId) -> MapResponse {
-    full_map(&net.basis(), &net.config, viewer, net.now, Encoding::Raw)
+    full_map(&net.netmap_input(), &net.config, viewer, net.now, Encoding::Raw)
 }
 
 #[test]

@@ -22,7 +22,7 @@ fn client_settings_come_from_the_state_or_else_from_the_own_file() {
             net.ok(change_setting(key, value));
             net.take_delta();
             let map = serde_json::to_string(&full_map(
-                &net.basis(),
+                &net.netmap_input(),
                 &net.config,
                 id,
                 net.now,
@@ -80,7 +80,7 @@ fn nextdns_gets_the_new_system_name_and_address_of_a_device() {
     net.config.dns.global = vec!["https://dns.nextdns.io/abc".to_owned()];
     let id = net.join(1, 11, "alice").unwrap();
     net.take_delta();
-    let first = full_map(&net.basis(), &net.config, id, net.now, Encoding::Raw);
+    let first = full_map(&net.netmap_input(), &net.config, id, net.now, Encoding::Raw);
     let mut client = Client::default();
     client.take(first);
     let mut assert_sent = |net: &mut Netmaps, parameter: &str| {

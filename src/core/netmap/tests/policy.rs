@@ -139,9 +139,9 @@ fn a_device_that_ceases_to_conform_ceases_to_be_let_in() {
         net.take_delta()
     };
     let delta = report(&mut net, "1.40.0-t1-g2");
-    assert_eq!(delta.basis().engine.filter(ALICE).len(), 1);
+    assert_eq!(delta.netmap_input().engine.filter(ALICE).len(), 1);
     let delta = report(&mut net, "1.50.0-t1-g2");
-    assert_eq!(delta.basis().engine.filter(ALICE), []);
+    assert_eq!(delta.netmap_input().engine.filter(ALICE), []);
     let told = messages(frames_for(&net, &delta, ALICE));
     assert!(told.iter().any(|message| !message.packet_filters.is_empty()));
 }
@@ -185,7 +185,7 @@ fn many_new_nodes_are_not_copied_for_each_viewer_with_a_new_filter() {
         net.join(device, device + 100, "alice").unwrap();
     }
     let delta = net.take_delta();
-    let viewer = delta.basis().state.node(ALICE).unwrap();
+    let viewer = delta.netmap_input().state.node(ALICE).unwrap();
     let outline = delta.outline(ALICE);
     let shared = delta.frame(&net.config, &outline, Encoding::Raw).unwrap();
     let (told, _) =
@@ -232,8 +232,8 @@ fn a_client_that_restarts_while_no_replica_is_reachable_keeps_its_tailnet() {
     for policy in ["", ALICE_ONLY] {
         let net = tailnet(policy);
         for viewer in [ALICE, BOB] {
-            let basis = net.basis();
-            let map = testing::full_map(&basis, &net.config, viewer, net.now, Encoding::Raw);
+            let input = net.netmap_input();
+            let map = testing::full_map(&input, &net.config, viewer, net.now, Encoding::Raw);
             assert!(stores_netmap(map.node), "{policy}: {viewer}");
         }
     }
@@ -270,9 +270,9 @@ fn an_invalid_policy_blocks_all_traffic() {
     let mut net = tailnet(ALICE_ONLY);
     net.set_policy("{");
     let delta = net.take_delta();
-    assert!(delta.basis().engine.parse_errors().is_some());
-    assert_eq!(delta.basis().engine.peers(ALICE).count(), 0);
-    assert_eq!(delta.basis().engine.filter(ALICE), []);
+    assert!(delta.netmap_input().engine.parse_errors().is_some());
+    assert_eq!(delta.netmap_input().engine.peers(ALICE).count(), 0);
+    assert_eq!(delta.netmap_input().engine.filter(ALICE), []);
 }
 
 #[test]

@@ -102,15 +102,15 @@ fn restart(disco_key: u8) -> pb::UpdateNode {
 /// Returns a client with the netmap of the last delta.
 fn client(net: &Netmaps, viewer: NodeId) -> Client {
     let mut client = Client::default();
-    let basis = net.basis();
-    client.take(full_map(&basis, &net.config, viewer, net.now, Encoding::Raw));
+    let input = net.netmap_input();
+    client.take(full_map(&input, &net.config, viewer, net.now, Encoding::Raw));
     client
 }
 
 fn rebuilds(net: &mut Netmaps) -> bool {
     let client = client(net, VIEWER);
     let delta = net.take_delta();
-    let viewer = delta.basis().state.node(VIEWER).unwrap();
+    let viewer = delta.netmap_input().state.node(VIEWER).unwrap();
     let message = delta.message(&net.config, viewer, &delta.outline(VIEWER));
     client.rebuilds_for(&message.unwrap())
 }

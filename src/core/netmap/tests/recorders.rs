@@ -25,8 +25,8 @@ fn the_one_online_recorder_comes_before_three_offline_ones_and_the_order_follows
     }
     net.take_delta();
     let mut client = Client::default();
-    let basis = net.basis();
-    client.take(full_map(&basis, &net.config, server, net.now, Encoding::Raw));
+    let input = net.netmap_input();
+    client.take(full_map(&input, &net.config, server, net.now, Encoding::Raw));
     let mut first = |net: &mut Netmaps| {
         let delta = net.take_delta();
         if let DeltaFrames::Frames(frames) = frames_for(net, &delta, server, Encoding::Raw) {

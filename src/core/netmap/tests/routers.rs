@@ -55,7 +55,7 @@ fn route_moves_once(set_working: fn(&mut Netmaps, NodeId, bool)) {
         }
         net.take_delta();
         let mut client = Client::default();
-        client.take(full_map(&net.basis(), &net.config, viewer, net.now, Encoding::Raw));
+        client.take(full_map(&net.netmap_input(), &net.config, viewer, net.now, Encoding::Raw));
         for works in [false, true] {
             net.tick_after(1000);
             set_working(&mut net, first, works);
@@ -95,7 +95,7 @@ fn no_outage_takes_the_default_routes_from_an_exit_node_of_a_via_grant() {
         outage(&mut net);
         net.tick_after(60_000);
         net.take_delta();
-        let routes = [first, second].map(|id| net.basis().routes(viewer, id).len());
+        let routes = [first, second].map(|id| net.netmap_input().routes(viewer, id).len());
         assert_eq!(routes, [2, 2]);
     }
 }
@@ -122,7 +122,7 @@ fn a_router_gets_no_address_of_a_hidden_node_or_of_a_service_without_a_host() {
         net.set_routes(router, &routes);
         net.take_delta();
         let mut client = Client::default();
-        client.take(full_map(&net.basis(), &net.config, viewer, net.now, Encoding::Raw));
+        client.take(full_map(&net.netmap_input(), &net.config, viewer, net.now, Encoding::Raw));
         let mut carried = |net: &mut Netmaps| {
             let delta = net.take_delta();
             if let DeltaFrames::Frames(frames) = frames_for(net, &delta, viewer, Encoding::Raw) {

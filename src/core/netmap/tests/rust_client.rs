@@ -38,20 +38,20 @@ fn decode(mut frames: &[u8], viewer: NodeId) -> Result<(), String> {
 /// Sends the changes to every node, and checks its delta and all its other messages.
 fn check(net: &mut Netmaps, stopped: &mut Vec<NodeId>) {
     let delta = net.take_delta();
-    let basis = net.basis();
+    let input = net.netmap_input();
     let refused =
-        Vec::from_iter(basis.refused_netmaps(&net.config.dns).map(|refusal| refusal.0.id));
-    for node in basis.state.nodes() {
+        Vec::from_iter(input.refused_netmaps(&net.config.dns).map(|refusal| refusal.0.id));
+    for node in input.state.nodes() {
         let id = node.id;
-        let full = full_map_frame(&basis, &net.config, id, net.now, Encoding::Raw);
+        let full = full_map_frame(&input, &net.config, id, net.now, Encoding::Raw);
         if refused.contains(&id) {
             assert!(decode(&full, id).is_err(), "needless warning for {id}");
             continue;
         }
         assert_eq!(decode(&full, id), Ok(()));
-        let builder = FullMapBuilder::new(net.basis(), net.now);
+        let builder = FullMapBuilder::new(net.netmap_input(), net.now);
         let expired = builder.expired_message(&net.config, node);
-        let logout = logout_message(&net.config, &basis.state, node, net.now);
+        let logout = logout_message(&net.config, &input.state, node, net.now);
         let mut frames = [expired, logout].map(|message| encode(&message, Encoding::Raw)).to_vec();
         if delta.before().state.node(id).is_some() && !stopped.contains(&id) {
             match frames_for(net, &delta, id, Encoding::Raw) {
@@ -366,7 +366,7 @@ fn most_generated_policies_can_be_parsed() {
     let parsed = (0..100).filter(|_| {
         net.set_policy(&policy().new_tree(&mut runner).unwrap().current());
         net.take_delta();
-        !net.basis().engine.document().node_attrs.is_empty()
+        !net.netmap_input().engine.document().node_attrs.is_empty()
     });
     let count = parsed.count();
     assert!(count > 90, "{count}");
@@ -380,8 +380,8 @@ fn disable_ipv4_stops_only_the_rust_clients_that_are_or_see_the_node() {
             "nodeAttrs": [{"target": ["100.64.0.1"], "attr": ["disable-ipv4"]}]}"#,
     );
     net.take_delta();
-    let basis = net.basis();
-    let refused = basis.refused_netmaps(&net.config.dns);
+    let input = net.netmap_input();
+    let refused = input.refused_netmaps(&net.config.dns);
     let refused = Vec::from_iter(refused.map(|(node, value)| (node.id.0, value)));
     let value = RefusedValue::HiddenAddress(NodeId(1));
     assert_eq!(refused, [(1, value.clone()), (3, value)]);

@@ -16,7 +16,7 @@ use hydrascale_types::tailcfg::MapResponse;
 use serde_json::Value;
 
 use crate::testing::{Netmaps, full_map};
-use crate::{Basis, Encoding};
+use crate::{Encoding, NetmapInput};
 
 /// State of a running scenario. Nodes are named by their device number.
 struct Scenario {
@@ -78,8 +78,8 @@ impl Scenario {
     fn print_map(&mut self, id: NodeId) {
         let now = self.net.now;
         let state = Arc::new(self.net.state.clone());
-        let basis = Arc::new(Basis::of(self.net.index, state));
-        let message = full_map(&basis, &self.net.config, id, now, Encoding::Raw);
+        let input = Arc::new(NetmapInput::of(self.net.index, state));
+        let message = full_map(&input, &self.net.config, id, now, Encoding::Raw);
         self.print(&message);
     }
 
@@ -89,7 +89,7 @@ impl Scenario {
         for device in first.iter().chain(rest) {
             writeln!(self.printed, "to {device}:").unwrap();
             let id = self.devices[&device.parse().unwrap()];
-            let viewer = delta.basis().state.node(id).unwrap();
+            let viewer = delta.netmap_input().state.node(id).unwrap();
             let outline = delta.outline(viewer.id);
             match delta.message(&self.net.config, viewer, &outline) {
                 Some(message) => self.print(&message),

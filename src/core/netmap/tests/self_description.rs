@@ -33,7 +33,7 @@ fn a_node_with_a_huge_self_description_is_small_for_its_peers() {
         net.update(node, update);
         net.set_routes(node, &["10.11.0.0/24"]);
         net.take_delta();
-        let map = full_map(&net.basis(), &net.config, viewer, net.now, Encoding::Raw);
+        let map = full_map(&net.netmap_input(), &net.config, viewer, net.now, Encoding::Raw);
         let sent = serde_json::to_string(&map.peers[0]).unwrap();
         assert!(sent.len() < 2_000 && !sent.contains("ShareeNode"), "{sent}");
         assert!(sent.contains("192.0.2.1:256"), "the public endpoint is missing: {sent}");

@@ -41,7 +41,7 @@ fn tailnet() -> Netmaps {
 
 fn map(net: &mut Netmaps, id: NodeId) -> MapResponse {
     net.take_delta();
-    full_map(&net.basis(), &net.config, id, net.now, Encoding::Raw)
+    full_map(&net.netmap_input(), &net.config, id, net.now, Encoding::Raw)
 }
 
 fn host_of(net: &mut Netmaps, viewer: NodeId) -> Option<NodeId> {
@@ -168,7 +168,7 @@ fn tests_explanations_and_reviews_know_services() {
         ("3", "svc:web:80", 0),
     ] {
         let question = Question::parse(src, dst, None).unwrap();
-        let explanation = explain(&net.basis(), &net.config, &question, net.now);
+        let explanation = explain(&net.netmap_input(), &net.config, &question, net.now);
         assert_eq!(explanation.unwrap().allowed_pairs, allowed, "{src} to {dst}");
     }
     let changes = access_changes(&POLICY.replace("alice@", "bob@"), &net.state).unwrap();

@@ -34,8 +34,8 @@ impl Site {
         }
         net.take_delta();
         let mut client = Client::default();
-        let basis = net.basis();
-        client.take(full_map(&basis, &net.config, VIEWER, net.now, Encoding::Raw));
+        let input = net.netmap_input();
+        client.take(full_map(&input, &net.config, VIEWER, net.now, Encoding::Raw));
         Self { net, client, hostinfo }
     }
 

@@ -27,7 +27,7 @@ fn tailnet(policy: &Value) -> Netmaps {
 /// Returns true if the message with the new filter of the server makes its client rebuild.
 fn rebuilds(net: &mut Netmaps) -> bool {
     let delta = net.take_delta();
-    let server = delta.basis().state.node(SERVER).unwrap();
+    let server = delta.netmap_input().state.node(SERVER).unwrap();
     let message = delta.message(&net.config, server, &delta.outline(SERVER)).unwrap();
     assert!(!message.packet_filters.is_empty());
     message.collect_services.is_some()
@@ -74,7 +74,7 @@ fn a_filter_without_a_deleted_tagged_or_suspended_source_is_stored() {
 #[test]
 fn the_filter_of_a_shared_server_does_not_grow_with_each_join() {
     let mut net = tailnet(&json!({"grants": [grant("autogroup:member", &["22"])]}));
-    let sources = |net: &Netmaps| net.basis().filter(SERVER)[0].src_ips.join(" ");
+    let sources = |net: &Netmaps| net.netmap_input().filter(SERVER)[0].src_ips.join(" ");
     for device in 4..=40 {
         net.join(device, device + 10, "bob").unwrap();
         assert!(!rebuilds(&mut net), "device {device}");
@@ -86,14 +86,14 @@ fn the_filter_of_a_shared_server_does_not_grow_with_each_join() {
     let rest = "100.64.0.1-100.64.0.38 100.64.0.40 \
         fd7a:115c:a1e0::1-fd7a:115c:a1e0::26 fd7a:115c:a1e0::28";
     assert_eq!(sources(&net), rest);
-    let frame = full_map_frame(&net.basis(), &net.config, SERVER, net.now, Encoding::Raw);
+    let frame = full_map_frame(&net.netmap_input(), &net.config, SERVER, net.now, Encoding::Raw);
     serde_json::from_slice::<ts_control_serde::MapResponse<'_>>(&frame[4..]).unwrap();
 }
 
 #[test]
 fn a_source_stays_in_the_filter_when_it_takes_the_address_of_a_deleted_one() {
     let mut net = tailnet(&json!({"grants": [grant("autogroup:member", &["22"])]}));
-    let sources = |net: &Netmaps| net.basis().filter(SERVER)[0].src_ips.join(" ");
+    let sources = |net: &Netmaps| net.netmap_input().filter(SERVER)[0].src_ips.join(" ");
     assert!(sources(&net).starts_with("100.64.0.1 100.64.0.2 100.64.0.3 "));
     net.delete(NodeId(3));
     net.ok(SetNodeIpv4 { node_id: 2, address: u32::from_be_bytes([100, 64, 0, 3]) });

@@ -51,7 +51,7 @@ fn tailnet(policy: &str) -> Netmaps {
 /// pages and the number of shared ones.
 fn encoded(net: &Netmaps) -> (u64, usize) {
     let metrics = MapMetrics::default();
-    let builder = FullMapBuilder::new(net.basis(), net.now).with_page_ids(4);
+    let builder = FullMapBuilder::new(net.netmap_input(), net.now).with_page_ids(4);
     let shared = SharedFullMap::new(builder, Arc::new(net.config.clone()), metrics.clone());
     for viewer in net.state.nodes() {
         let (message, peers) = shared.builder.message(&net.config, viewer);
@@ -97,7 +97,7 @@ fn viewers_on_one_page_share_all_but_a_small_part_of_it() {
     }
     net.take_delta();
     let metrics = MapMetrics::default();
-    let builder = FullMapBuilder::new(net.basis(), net.now);
+    let builder = FullMapBuilder::new(net.netmap_input(), net.now);
     let shared = SharedFullMap::new(builder, Arc::new(net.config.clone()), metrics.clone());
     for viewer in net.state.nodes() {
         let (message, peers) = shared.builder.message(&net.config, viewer);

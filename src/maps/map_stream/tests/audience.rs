@@ -54,7 +54,7 @@ async fn a_change_wakes_only_the_streams_that_it_concerns() {
 #[tokio::test(start_paused = true)]
 async fn a_stream_that_slept_through_many_changes_keeps_no_state_and_gets_the_next_delta() {
     let (replica, mut streams) = three_users().await;
-    let old = Arc::downgrade(&replica.streams.newest_basis());
+    let old = Arc::downgrade(&replica.streams.newest_netmap_input());
     for port in 1..=300 {
         replica.update_endpoint(NodeId(1), port);
         settled(&mut streams[1]).await;

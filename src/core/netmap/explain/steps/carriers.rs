@@ -77,7 +77,7 @@ impl Walk<'_> {
 
     /// Returns the text for an address to which no node offers a route.
     fn no_route(&self, address: IpAddr) -> String {
-        let state = &self.way.context.basis.state;
+        let state = &self.way.context.input.state;
         let text = format!("no node has the address {address}, and none advertises a route to it");
         if let Some(other) = state.subnets().into_iter().find_map(|subnet| via6(subnet, address)) {
             return format!("{text}; a 4via6 route has it as {other}");
@@ -108,12 +108,12 @@ impl Walk<'_> {
         let context = self.way.context;
         let service = definition.name.clone();
         let what = format!("the host {} of {service}", node.given_name);
-        let advertised = context.basis.state.services().advertised(node.id, &service);
+        let advertised = context.input.state.services().advertised(node.id, &service);
         let required = advertised.and_then(|advertised| definition.missing_port(advertised));
         let asked = || context.unserved_port(node, &service, self.way.connection);
         let port = required.map(str::to_owned).or_else(asked);
         let approve = |service| Remedy::ApproveHost { service };
-        let (text, remedy) = match (context.basis.engine.host_approval(definition, node), port) {
+        let (text, remedy) = match (context.input.engine.host_approval(definition, node), port) {
             (HostApproval::Untagged, _) => {
                 let text = format!("{what} belongs to a user, but a host needs a tag");
                 (text, Remedy::TagNode { tag: None })

@@ -47,7 +47,7 @@ impl Case {
     /// Returns the answer to the question in a tailnet; `None` if no packet leaves the source.
     pub fn answer(&self, net: &Netmaps) -> Option<Answer> {
         let question = Question::parse(self.src.name(), &self.target(), Some(self.protocol));
-        match explain(&net.basis(), &net.config, &question.unwrap(), net.now) {
+        match explain(&net.netmap_input(), &net.config, &question.unwrap(), net.now) {
             Ok(mut explanation) => {
                 assert_eq!(explanation.fault, None, "{}", self.policy());
                 explanation.answers.pop()

@@ -22,7 +22,7 @@ struct Client {
 impl Clients {
     pub(super) fn of(case: &Case, net: &Netmaps) -> Self {
         let clients = (1..).zip(&case.devices).map(|(id, device)| Client {
-            map: full_map(&net.basis(), &net.config, NodeId(id), net.now, Encoding::Raw),
+            map: full_map(&net.netmap_input(), &net.config, NodeId(id), net.now, Encoding::Raw),
             settings: device.clone(),
         });
         Self(clients.collect())

@@ -16,7 +16,7 @@ use crate::dns::{Aliases, DnsConfig, add_services, dns_config, profiles_of};
 
 /// State with the derived data that all netmaps need. Cloning is cheap.
 #[derive(Clone)]
-pub struct Basis {
+pub struct NetmapInput {
     /// Raft log index of [`Self::state`].
     pub index: u64,
     /// Number of times that this replica has changed the state without a log entry
@@ -32,14 +32,14 @@ pub struct Basis {
     pub(super) services: Arc<ServiceRoutes>,
 }
 
-impl std::fmt::Debug for Basis {
+impl std::fmt::Debug for NetmapInput {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let mut basis = f.debug_struct("Basis");
-        basis.field("index", &self.index).finish_non_exhaustive()
+        let mut input = f.debug_struct("NetmapInput");
+        input.field("index", &self.index).finish_non_exhaustive()
     }
 }
 
-impl Basis {
+impl NetmapInput {
     /// Computes the derived data of a state.
     pub fn of(index: u64, state: Arc<State>) -> Self {
         let engine = Arc::new(Engine::of(&state));
@@ -55,7 +55,7 @@ impl Basis {
         }
     }
 
-    /// Returns the basis of a later state, and the change with its consequences added: nodes whose
+    /// Returns the input of a later state, and the change with its consequences added: nodes whose
     /// routes moved, and a new DERP map.
     pub fn follow(&self, index: u64, state: Arc<State>, mut change: Change) -> (Self, Change) {
         let mut routes = Arc::clone(&self.routes);
@@ -77,7 +77,7 @@ impl Basis {
         (next, change)
     }
 
-    /// Returns a number that grows from each basis of a replica to the next one.
+    /// Returns a number that grows from each input of a replica to the next one.
     pub const fn version(&self) -> u64 {
         self.index.saturating_add(self.revision)
     }
