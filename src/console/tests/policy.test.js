@@ -18,7 +18,7 @@ import {
   withLineFeeds,
 } from '../app/policy/hujson';
 import { namesAt } from '../app/policy/names';
-import { outline } from '../app/policy/outline';
+import { summarize } from '../app/policy/summary';
 import { correction } from '../app/policy/spelling';
 
 const POLICY = `{
@@ -75,14 +75,14 @@ test('a list in any layout becomes any other list', () => {
       }
 });
 
-test('the outline has the lines and comments of groups and rules', () => {
-  const { groups, rules } = outline(POLICY);
+test('the summary has the lines and comments of groups and rules', () => {
+  const { groups, rules } = summarize(POLICY);
   assert.deepEqual(groups, [{ name: 'group:dev', members: ['alice@', 'bob@'], line: 4, comment: '' }]);
   assert.deepEqual(
     rules.map(({ line, comment }) => `${line} ${comment}`),
     ['12 Database.', '13 DNS'],
   );
-  assert.deepEqual(outline('{"acls": [{"proto": "tcp", "dst": ["tag:a:1,2"]}]}').rules[0].targets, [
+  assert.deepEqual(summarize('{"acls": [{"proto": "tcp", "dst": ["tag:a:1,2"]}]}').rules[0].targets, [
     { dst: 'tag:a', services: ['tcp:1', 'tcp:2'] },
   ]);
 });
@@ -90,7 +90,7 @@ test('the outline has the lines and comments of groups and rules', () => {
 test('only a policy with an entry in a section of tests has tests', () => {
   const without = [POLICY, '{"tests": []}', '{} // "tests": [{}]', 'tests: []\nacls:\n- a'];
   const withTests = ['{"Tests": [{}]}', '{"sshTests": [{}]}', '---\ntests:\n  # One.\n  - src: a'];
-  const hasTests = (text) => outline(text).hasTests;
+  const hasTests = (text) => summarize(text).hasTests;
   assert.deepEqual([...without, ...withTests].filter(hasTests), withTests);
   assert.deepEqual(['# a\n\nacls:\n', '---', '// a: b\n{}', POLICY].map(isYaml), [true, true, false, false]);
 });
@@ -144,7 +144,7 @@ test('the comment of a removed grant does not pass to the next one', () => {
 
 test('a carriage return in a comment neither activates nor hides a rule', () => {
   const rule = '{"src": ["*"], "dst": ["*"], "ip": ["*"]},';
-  const rulesIn = (grants) => outline(withLineFeeds(`{"grants": [\r\n${grants}\r\n]}`)).rules.length;
+  const rulesIn = (grants) => summarize(withLineFeeds(`{"grants": [\r\n${grants}\r\n]}`)).rules.length;
   assert.equal(rulesIn(`// old:\r${rule}`), 0);
   assert.equal(rulesIn(`// note\r/*\n${rule}\n// */`), 1);
   assert.equal(withLineFeeds('# YAML\racls: []\nssh: []'), '# YAML\nacls: []\nssh: []');

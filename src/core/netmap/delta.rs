@@ -23,13 +23,14 @@ use super::frame::encode_in_steps;
 use super::message_builder::{MessageBuilder, concerns_itself, replaces_filter_in_place};
 use super::narrowing::may_narrow;
 use super::node::{NodeContext, stores_netmap};
-use super::outline::Outline;
+use super::plan::DeltaPlan;
 use super::profile::owner;
 use super::{BASE_FILTER, Encoding, NetmapConfig, NetmapInput, Placement};
 
-/// Maximum number of changed or visible nodes whose outline is computed and encoded in negligible time.
+/// Maximum number of changed or visible nodes whose plan is computed and encoded in negligible
+/// time.
 const LIGHT_NODES_MAX: usize = 64;
-/// Maximum number of changed nodes for which testing each costs less than an outline per class.
+/// Maximum number of changed nodes for which testing each costs less than a plan per class.
 const SEEN_NODES_MAX: usize = 4;
 /// Maximum size of frames that are copied into one buffer for a viewer, in bytes.
 const JOINED_BYTES_MAX: usize = 8 * 1024;
@@ -53,7 +54,7 @@ pub struct Delta {
     groups_by_seen: bool,
 }
 
-/// Viewers with equal outlines.
+/// Viewers with equal plans.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Group {
     /// Viewers with these visibility classes and placements before and after the change.
@@ -152,7 +153,7 @@ impl Delta {
         !self.change.users.is_empty() || self.change.nodes.contains_key(&viewer)
     }
 
-    /// Returns true if computing and encoding the outline of `viewer` takes considerable time.
+    /// Returns true if computing and encoding the plan of `viewer` takes considerable time.
     pub fn is_heavy_for(&self, viewer: NodeId) -> bool {
         let is_large = self.difference.is_some() || self.change.nodes.len() > LIGHT_NODES_MAX;
         is_large && self.has_many_peers(viewer)
@@ -206,13 +207,13 @@ impl Delta {
             && self.has_many_peers(viewer)
     }
 
-    /// Returns true if the viewer gets exactly the [`Self::frame`] of its outline: neither its node
+    /// Returns true if the viewer gets exactly the [`Self::frame`] of its plan: neither its node
     /// nor its policy results have changed.
     pub fn is_shared_with(&self, viewer: NodeId) -> bool {
         self.is_only_of_peers && !self.change.signatures && !self.change.nodes.contains_key(&viewer)
     }
 
-    /// Returns the group of viewers with the same outline as `viewer`.
+    /// Returns the group of viewers with the same plan as `viewer`.
     pub fn group(&self, viewer: NodeId) -> Group {
         let inputs = [&self.before, &self.after];
         let placements = inputs.map(|input| input.placement(viewer));
@@ -223,53 +224,53 @@ impl Delta {
         Group::Classes(inputs.map(|input| input.engine.class(viewer)), placements)
     }
 
-    /// Returns the outline of the change for the group of `viewer`.
-    pub fn outline(&self, viewer: NodeId) -> Outline {
+    /// Returns the plan of the change for the group of `viewer`.
+    pub fn plan(&self, viewer: NodeId) -> DeltaPlan {
         let inputs = (&*self.before, &*self.after);
-        Outline::of(inputs, &self.change, self.difference.as_ref(), viewer, self.now)
+        DeltaPlan::of(inputs, &self.change, self.difference.as_ref(), viewer, self.now)
     }
 
-    /// Encodes the frame shared by all viewers with this outline; `None` if it is empty.
+    /// Encodes the frame shared by all viewers with this plan; `None` if it is empty.
     pub fn frame(
         &self,
         config: &NetmapConfig,
-        outline: &Outline,
+        plan: &DeltaPlan,
         encoding: Encoding,
     ) -> Option<Bytes> {
         let message =
-            self.message_builder(config, outline).finish(&self.before.state, &self.after.state);
+            self.message_builder(config, plan).finish(&self.before.state, &self.after.state);
         message.map(|message| encode_in_steps(message, encoding))
     }
 
-    /// Returns the frames for a viewer with this outline. `shared` returns the frame of an
-    /// outline or of one of its parts. Policy results of this viewer follow in a separate frame.
+    /// Returns the frames for a viewer with this plan. `shared` returns the frame of a
+    /// plan or of one of its parts. Policy results of this viewer follow in a separate frame.
     ///
     /// Also returns true if they have a packet filter that the client stores only at a later rebuild.
     pub fn frames_for(
         &self,
         config: &NetmapConfig,
         viewer: &Node,
-        outline: &Outline,
+        plan: &DeltaPlan,
         encoding: Encoding,
-        shared: impl Fn(&Outline) -> Option<Bytes>,
+        shared: impl Fn(&DeltaPlan) -> Option<Bytes>,
     ) -> (DeltaFrames, bool) {
         let frame = |message: Option<MapResponse>| {
             message.map(|message| encode_in_steps(message, encoding))
         };
-        if outline.is_too_long {
-            let urgent = frame(self.urgent_message(config, viewer, outline));
+        if plan.is_too_long {
+            let urgent = frame(self.urgent_message(config, viewer, plan));
             return (DeltaFrames::FullMap(urgent), false);
         }
         let own = self.change.nodes.get(&viewer.id);
-        let is_listed = outline.lists(viewer.id);
+        let is_listed = plan.lists(viewer.id);
         let (mut frames, last): (Vec<Bytes>, _) = if is_listed || own.is_some_and(concerns_itself) {
             // The viewer must not get itself as a peer: clients since 1.84 discard all patches of a
             // message that patches a node which is not their peer.
-            let (parts, last) = outline.split_around(viewer.id);
+            let (parts, last) = plan.split_around(viewer.id);
             let parts = parts.iter().filter_map(shared).collect();
             (parts, self.message(config, viewer, &last))
         } else {
-            let whole = shared(outline).into_iter().collect();
+            let whole = shared(plan).into_iter().collect();
             (whole, self.policy_message(config, viewer))
         };
         let is_unstored = last.as_ref().is_some_and(replaces_filter_in_place)
@@ -283,9 +284,9 @@ impl Delta {
         &self,
         config: &NetmapConfig,
         viewer: &Node,
-        outline: &Outline,
+        plan: &DeltaPlan,
     ) -> Option<MapResponse> {
-        let mut builder = self.message_builder(config, &outline.without(viewer.id));
+        let mut builder = self.message_builder(config, &plan.without(viewer.id));
         if let Some(change) = self.change.nodes.get(&viewer.id) {
             builder.add_own(self.context(config), viewer, change);
         }
@@ -309,11 +310,11 @@ impl Delta {
         &self,
         config: &NetmapConfig,
         viewer: &Node,
-        outline: &Outline,
+        plan: &DeltaPlan,
     ) -> Option<MapResponse> {
         let mut builder = MessageBuilder::default();
         self.add_policy(&mut builder, config, viewer);
-        let removed = outline.removed.iter().copied();
+        let removed = plan.removed.iter().copied();
         builder.message.peers_removed = removed.filter(|id| *id != viewer.id).collect();
         if self.has_new_lock_head() {
             builder.message.tka_info = self.after.state.lock().info();
@@ -321,14 +322,14 @@ impl Delta {
         builder.finish(&self.before.state, &self.after.state)
     }
 
-    fn message_builder(&self, config: &NetmapConfig, outline: &Outline) -> MessageBuilder {
-        let mut builder = MessageBuilder::of(self.context(config), outline, &self.change);
-        if self.change.derp_map && !outline.is_continuation {
+    fn message_builder(&self, config: &NetmapConfig, plan: &DeltaPlan) -> MessageBuilder {
+        let mut builder = MessageBuilder::of(self.context(config), plan, &self.change);
+        if self.change.derp_map && !plan.is_continuation {
             builder.message.derp_map = Some(self.after.derp_map());
             builder.message.control_dial_plan = dial_plan(&self.after.state, config);
         }
-        let announces_head = self.has_new_lock_head() && !outline.is_continuation;
-        if announces_head || self.has_locked_out_peer(outline) {
+        let announces_head = self.has_new_lock_head() && !plan.is_continuation;
+        if announces_head || self.has_locked_out_peer(plan) {
             builder.message.tka_info = self.after.state.lock().info();
         }
         builder
@@ -340,15 +341,15 @@ impl Delta {
         old.zip(new).is_some_and(|(old, new)| old.head() != new.head())
     }
 
-    /// Returns true if the outline has a node that clients do not count as a peer. They would discard
+    /// Returns true if the plan has a node that clients do not count as a peer. They would discard
     /// the other patches of its message, unless `TKAInfo` makes them rebuild their netmap.
-    fn has_locked_out_peer(&self, outline: &Outline) -> bool {
+    fn has_locked_out_peer(&self, plan: &DeltaPlan) -> bool {
         let state = &self.before.state;
         if state.lock().enabled().is_none() {
             return false;
         }
-        let ids = outline.full.keys().chain(&outline.patched);
-        let mut nodes = ids.chain(&outline.removed).filter_map(|id| state.node(*id));
+        let ids = plan.full.keys().chain(&plan.patched);
+        let mut nodes = ids.chain(&plan.removed).filter_map(|id| state.node(*id));
         nodes.any(|node| state.lock().locks_out(node))
     }
 

@@ -2,7 +2,7 @@
 //!
 //! The *viewer* of a netmap is the node that receives it. Parts that are equal for many viewers are
 //! separate from the parts of a single viewer, and have a key of all values on which their bytes
-//! depend ([`Outline`], [`Page`]), so that the caller encodes each of them only once. Invariants
+//! depend ([`DeltaPlan`], [`Page`]), so that the caller encodes each of them only once. Invariants
 //! and design decisions: `DESIGN.md`.
 
 mod connectors;
@@ -19,7 +19,7 @@ mod member;
 mod message_builder;
 mod narrowing;
 mod node;
-mod outline;
+mod plan;
 mod profile;
 mod rust_client;
 mod self_description;
@@ -39,7 +39,7 @@ pub use self::funnel::FunnelProblem;
 pub use self::input::NetmapInput;
 pub use self::message_builder::rebuild_message;
 pub use self::node::{logout_message, unknown_node_message};
-pub use self::outline::Outline;
+pub use self::plan::DeltaPlan;
 pub use self::profile::{owner, picture_url, user_profile};
 pub use self::rust_client::{RefusedValue, rust_client_takes_resolver};
 pub use self::service_routes::Placement;

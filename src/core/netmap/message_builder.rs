@@ -7,7 +7,7 @@ use hydrascale_types::tailcfg::{MapResponse, PeerChange};
 use hydrascale_types::{RegionId, UserId};
 
 use super::node::NodeContext;
-use super::outline::Outline;
+use super::plan::DeltaPlan;
 use super::profile::{owner, proxy_profile, user_profile};
 use super::self_description::endpoints;
 
@@ -20,11 +20,11 @@ pub(super) struct MessageBuilder {
 }
 
 impl MessageBuilder {
-    /// Creates the message for an outline.
-    pub(super) fn of(context: NodeContext<'_>, outline: &Outline, change: &Change) -> Self {
-        let mut builder = Self { owners: outline.users.clone(), ..Self::default() };
+    /// Creates the message for a plan.
+    pub(super) fn of(context: NodeContext<'_>, plan: &DeltaPlan, change: &Change) -> Self {
+        let mut builder = Self { owners: plan.users.clone(), ..Self::default() };
         let state = &context.input.state;
-        for (id, routes) in &outline.full {
+        for (id, routes) in &plan.full {
             let Some(node) = state.node(*id) else {
                 continue;
             };
@@ -33,18 +33,18 @@ impl MessageBuilder {
             builder.message.peers_changed.push(peer);
         }
         let message = &mut builder.message;
-        for id in outline.peers() {
+        for id in plan.peers() {
             let Some((node, change)) = state.node(id).zip(change.nodes.get(&id)) else {
                 continue;
             };
-            let patch = match outline.full.contains_key(&id) {
+            let patch = match plan.full.contains_key(&id) {
                 true => offline_patch(context, node, change),
                 false => patch(context, node, change),
             };
             message.peers_changed_patch.extend(patch);
         }
-        message.peers_removed = outline.removed.iter().copied().collect();
-        if outline.advances_expiry {
+        message.peers_removed = plan.removed.iter().copied().collect();
+        if plan.advances_expiry {
             builder.force_rebuild();
         }
         builder

@@ -13,7 +13,7 @@ use hydrascale_state::testing::Tailnet;
 use hydrascale_types::tailcfg::{self, MapResponse};
 use hydrascale_types::{NodeId, Timestamp};
 
-use super::{Delta, DeltaFrames, Encoding, FullMapBuilder, NetmapConfig, NetmapInput, Outline};
+use super::{Delta, DeltaFrames, DeltaPlan, Encoding, FullMapBuilder, NetmapConfig, NetmapInput};
 use crate::FeatureConfig;
 use crate::dns::DnsConfig;
 
@@ -54,9 +54,9 @@ pub fn full_map(
 /// Returns the frames that a viewer gets for a change.
 pub fn frames_for(net: &Netmaps, delta: &Delta, viewer: NodeId, encoding: Encoding) -> DeltaFrames {
     let viewer = delta.netmap_input().state.node(viewer).unwrap();
-    let outline = delta.outline(viewer.id);
-    let shared = |part: &Outline| delta.frame(&net.config, part, encoding);
-    delta.frames_for(&net.config, viewer, &outline, encoding, shared).0
+    let plan = delta.plan(viewer.id);
+    let shared = |part: &DeltaPlan| delta.frame(&net.config, part, encoding);
+    delta.frames_for(&net.config, viewer, &plan, encoding, shared).0
 }
 
 /// Returns the configuration of the tailnet `net.example.com`.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hydrascale_netmap::{
-    Audience, Delta, DeltaFrames, Encoding, Group, NetmapConfig, NetmapInput, Outline,
+    Audience, Delta, DeltaFrames, DeltaPlan, Encoding, Group, NetmapConfig, NetmapInput,
 };
 use hydrascale_state::Node;
 use hydrascale_types::NodeId;
@@ -17,14 +17,14 @@ pub(super) struct SharedDelta {
     delta: Delta,
     audience: Audience,
     groups: OnceMap<Group, Arc<Common>>,
-    /// The values of `groups` by outline: many groups have equal outlines.
-    commons: OnceMap<Outline, Arc<Common>>,
+    /// The values of `groups` by plan: many groups have equal plans.
+    commons: OnceMap<DeltaPlan, Arc<Common>>,
 }
 
-/// Encodings for all viewers with the same outline.
+/// Encodings for all viewers with the same plan.
 #[derive(Debug)]
 struct Common {
-    outline: Outline,
+    plan: DeltaPlan,
     /// `None` if there is nothing to send.
     frames: OnceMap<Encoding, Option<Bytes>>,
 }
@@ -69,7 +69,7 @@ impl SharedDelta {
         let made = || {
             let common = self.groups.get(&self.delta.group(viewer));
             common.is_some_and(|common| {
-                common.outline.is_too_long() || common.frames.get(&encoding).is_some()
+                common.plan.is_too_long() || common.frames.get(&encoding).is_some()
             })
         };
         self.delta.may_change_own_results_of(viewer)
@@ -87,7 +87,7 @@ impl SharedDelta {
     ) -> Option<DeltaFrames> {
         self.delta.is_shared_with(viewer).then(|| {
             let common = self.common(viewer);
-            let make = || self.delta.frame(config, &common.outline, encoding);
+            let make = || self.delta.frame(config, &common.plan, encoding);
             DeltaFrames::of(common.frames.get_or_make(encoding, make))
         })
     }
@@ -100,25 +100,24 @@ impl SharedDelta {
         encoding: Encoding,
     ) -> (DeltaFrames, bool) {
         let common = self.common(viewer.id);
-        let outline = &common.outline;
-        let shared = |part: &Outline| {
-            let of_part = (part != outline).then(|| self.common_of(part.clone()));
+        let plan = &common.plan;
+        let shared = |part: &DeltaPlan| {
+            let of_part = (part != plan).then(|| self.common_of(part.clone()));
             let common = of_part.as_ref().unwrap_or(&common);
             let make = || self.delta.frame(config, part, encoding);
             common.frames.get_or_make(encoding, make)
         };
-        self.delta.frames_for(config, viewer, outline, encoding, shared)
+        self.delta.frames_for(config, viewer, plan, encoding, shared)
     }
 
     fn common(&self, viewer: NodeId) -> Arc<Common> {
-        let make = || self.common_of(self.delta.outline(viewer));
+        let make = || self.common_of(self.delta.plan(viewer));
         self.groups.get_or_make(self.delta.group(viewer), make)
     }
 
-    fn common_of(&self, outline: Outline) -> Arc<Common> {
-        self.commons.get_or_make(outline.clone(), || {
-            Arc::new(Common { outline, frames: OnceMap::default() })
-        })
+    fn common_of(&self, plan: DeltaPlan) -> Arc<Common> {
+        self.commons
+            .get_or_make(plan.clone(), || Arc::new(Common { plan, frames: OnceMap::default() }))
     }
 }
 

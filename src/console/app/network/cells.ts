@@ -1,7 +1,7 @@
 // Access by source and destination. Pure.
 
 import { entriesOf, hasPort, machinesNamed } from '../policy/access';
-import type { Rule } from '../policy/outline';
+import type { Rule } from '../policy/summary';
 import { compareNames } from '../text';
 import type { AccessEntry, AccessList, Machine } from '../types';
 

@@ -2,7 +2,7 @@
 
 import { readMachines } from '../machines/list';
 import { conditionsOf, serviceName } from '../policy/access';
-import type { Rule } from '../policy/outline';
+import type { Rule } from '../policy/summary';
 import { hostNames } from '../policy/review';
 import { useRedraw } from '../redraw';
 import { withoutControls } from '../text';

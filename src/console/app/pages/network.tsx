@@ -9,7 +9,7 @@ import { type Cell, arrange, linksOf, select } from '../network/cells';
 import { Legend, List, Matrix } from '../network/matrix';
 import { CellRules } from '../network/rules';
 import { NO_POLICY, type Stored, readPolicy } from '../policy/draft';
-import { outline } from '../policy/outline';
+import { summarize } from '../policy/summary';
 import { Incomplete } from '../policy/review';
 import { parameter, setParameters } from '../route';
 import type { AccessList } from '../types';
@@ -34,7 +34,7 @@ function Access({ list, policy }: { list: AccessList; policy: Stored }) {
   const [name, port] = [parameter('of').trim(), parameter('port').trim()];
   const isPort = /^\d*$/.test(port) && Number(port) <= 65_535;
   const machines = name ? readMachines().data : undefined;
-  const { rules, allowsAll } = useMemo(() => outline(policy === NO_POLICY ? '{}' : policy.text), [policy.text]);
+  const { rules, allowsAll } = useMemo(() => summarize(policy === NO_POLICY ? '{}' : policy.text), [policy.text]);
   const links = useMemo(() => linksOf(list, allowsAll ? [DEFAULT_RULE, ...rules] : rules), [list, rules]);
   const grid = useMemo(() => arrange(select(links, list, machines ?? [], name, port)), [links, machines, name, port]);
   const fits = grid.sources.length * grid.destinations.length <= CELLS_MAX;

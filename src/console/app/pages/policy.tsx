@@ -16,7 +16,7 @@ import { GroupForms } from '../policy/groups';
 import { History } from '../policy/history';
 import { isYaml } from '../policy/hujson';
 import { Merge } from '../policy/merge';
-import { outline as outlineOf } from '../policy/outline';
+import { summarize } from '../policy/summary';
 import { Question } from '../policy/question';
 import { openReview } from '../policy/review';
 import { Findings, Verdict } from '../policy/verdict';
@@ -37,14 +37,14 @@ function Workspace({ current }: { current: Stored }) {
   // The draft was saved, by this tab or by another administrator.
   if (draft?.text === current.text) setDraft(null);
   const { text, base } = draft ?? { text: current.text, base: current };
-  const outline = useMemo(() => outlineOf(text), [text]);
+  const summary = useMemo(() => summarize(text), [text]);
   const check = useCheck(text);
   const [place, goTo] = usePlace(current.text, text);
   const isBehind = base.etag !== current.etag;
   const setText = (text: string) => setDraft(text === base.text ? null : { text, base });
   const edit = canEditPolicy() ? setText : undefined;
   const directory = readDirectory();
-  const forms: FormsProps = { text, outline, directory, edit, showLine: (line) => goTo({ line, column: 0 }) };
+  const forms: FormsProps = { text, summary, directory, edit, showLine: (line) => goTo({ line, column: 0 }) };
   const tabs = isYaml(text) ? ['Text', 'History'] : TABS;
   const tab = tabs.find((title) => title.toLowerCase() === parameter('tab')) ?? 'Text';
   const links = tabs.map((title) => [title, link('policy', { tab: title === 'Text' ? '' : title.toLowerCase() })]);
@@ -52,7 +52,7 @@ function Workspace({ current }: { current: Stored }) {
   return (
     <Page
       title="Policy"
-      summary={<Verdict check={found && check} hasTests={outline.hasTests} />}
+      summary={<Verdict check={found && check} hasTests={summary.hasTests} />}
       actions={
         draft && <DraftActions text={text} base={base} canSave={!!edit && !isBehind && check?.isValid !== false} />
       }
@@ -82,11 +82,11 @@ function Workspace({ current }: { current: Stored }) {
         <Editor text={text} found={found} place={place} directory={directory} isReadOnly={!edit} onChange={setText} />
         <div>
           {tab === 'Text' && <Findings {...forms} check={check} goTo={goTo} />}
-          <Question etag={current.etag} text={text} edit={outline.isWellFormed ? edit : undefined} />
+          <Question etag={current.etag} text={text} edit={summary.isWellFormed ? edit : undefined} />
         </div>
       </div>
-      {tab === 'Groups' && (outline.isWellFormed ? <GroupForms {...forms} /> : <NoForms />)}
-      {tab === 'Grants' && (outline.isWellFormed ? <GrantForms {...forms} /> : <NoForms />)}
+      {tab === 'Groups' && (summary.isWellFormed ? <GroupForms {...forms} /> : <NoForms />)}
+      {tab === 'Grants' && (summary.isWellFormed ? <GrantForms {...forms} /> : <NoForms />)}
       {tab === 'History' && <History current={current} />}
     </Page>
   );

@@ -5,11 +5,11 @@ import { type DialogProps, dialogItem } from '../form';
 import { Chip, Empty } from '../ui';
 import { type Path, remove } from './hujson';
 import type { Directory } from './names';
-import type { Outline } from './outline';
+import type { PolicySummary } from './summary';
 
 export interface FormsProps {
   text: string;
-  outline: Outline;
+  summary: PolicySummary;
   directory: Directory;
   /** Replaces the text of the draft; missing if the session may not change the policy. */
   edit?: (text: string) => void;

@@ -12,7 +12,7 @@ import { checkEntry } from './check';
 import { DRAFT_NOTE, type FormsProps, Names, removeItem } from './forms';
 import { addEntry, find, members, setStrings, strings } from './hujson';
 import { namesAt } from './names';
-import type { Rule } from './outline';
+import type { Rule } from './summary';
 import { listField, picked } from './picker';
 
 const LISTS: Field[] = [
@@ -48,10 +48,10 @@ const COLUMNS = {
 };
 
 export function GrantForms(props: FormsProps) {
-  const { outline, edit, showLine } = props;
+  const { summary, edit, showLine } = props;
   const [query, setQuery] = useState('');
-  const grants = outline.rules.filter((rule) => rule.section === 'grants');
-  const others = outline.rules.length - grants.length;
+  const grants = summary.rules.filter((rule) => rule.section === 'grants');
+  const others = summary.rules.length - grants.length;
   const rows = grants.filter((grant) => (grant.text + grant.comment).toLowerCase().includes(query.toLowerCase()));
   const actions = (rule: Rule) => {
     const items = [
@@ -63,7 +63,7 @@ export function GrantForms(props: FormsProps) {
   };
   const empty = (
     <Empty icon={Waypoints} title={query ? 'No grant matches' : 'The policy has no grants'}>
-      {outline.allowsAll
+      {summary.allowsAll
         ? 'Every node can reach every other one. The first grant ends that: only what grants allow then works.'
         : 'A grant lets its sources connect to ports of its destinations.'}
     </Empty>
@@ -90,8 +90,8 @@ export function GrantForms(props: FormsProps) {
   );
 }
 
-function grantDialog({ text, outline, directory, edit }: FormsProps, grant?: Rule): DialogProps {
-  const path = ['grants', grant?.index ?? outline.rules.filter((rule) => rule.section === 'grants').length];
+function grantDialog({ text, summary, directory, edit }: FormsProps, grant?: Rule): DialogProps {
+  const path = ['grants', grant?.index ?? summary.rules.filter((rule) => rule.section === 'grants').length];
   const lists = LISTS.map((field) =>
     listField(
       { ...field, isOptional: field.name === 'ip' && !!find(grant?.node, 'app') },

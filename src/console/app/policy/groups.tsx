@@ -11,19 +11,19 @@ import { Empty, Search } from '../ui';
 import { checkEntry } from './check';
 import { DRAFT_NOTE, type FormsProps, Names, removeItem } from './forms';
 import { addEntry, setStrings } from './hujson';
-import type { Group } from './outline';
+import type { Group } from './summary';
 import { listField, picked } from './picker';
 
 const MEMBERS_MAX = 5;
 
 export function GroupForms(props: FormsProps) {
-  const { outline, edit, showLine } = props;
+  const { summary, edit, showLine } = props;
   const [query, setQuery] = useState('');
-  const rows = outline.groups.filter((group) =>
+  const rows = summary.groups.filter((group) =>
     [group.name, ...group.members].join().toLowerCase().includes(query.toLowerCase()),
   );
   const uses = ({ name }: Group) =>
-    outline.rules.filter((rule) => rule.src.includes(name) || rule.targets.some((target) => target.dst === name))
+    summary.rules.filter((rule) => rule.src.includes(name) || rule.targets.some((target) => target.dst === name))
       .length;
   const columns = {
     Group: {
@@ -65,7 +65,7 @@ export function GroupForms(props: FormsProps) {
   );
 }
 
-function groupDialog({ text, outline, directory, edit }: FormsProps, group?: Group): DialogProps {
+function groupDialog({ text, summary, directory, edit }: FormsProps, group?: Group): DialogProps {
   const hint = 'Users, such as alice@. Press Enter after each.';
   const members = listField(
     { name: 'members', label: 'Members', hint, isOptional: true },
@@ -74,7 +74,7 @@ function groupDialog({ text, outline, directory, edit }: FormsProps, group?: Gro
   );
   async function action(values: Values) {
     const key = group?.name ?? `group:${values.name.trim().replace(/^group:/, '')}`;
-    if (!group && outline.groups.some((other) => other.name === key))
+    if (!group && summary.groups.some((other) => other.name === key))
       throw new ApiError(`${key} already exists`, 409, 'name');
     const value = picked(values.members);
     const next = group ? setStrings(text, ['groups', key], value) : addEntry(text, 'groups', { key, value });

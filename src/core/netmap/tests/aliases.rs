@@ -44,7 +44,7 @@ fn an_alias_follows_the_address_and_a_viewer_without_the_target_learns_nothing()
     let delta = net.take_delta();
     let dns = |id| {
         let viewer = net.state.node(id).unwrap();
-        delta.message(&net.config, viewer, &delta.outline(id))?.dns_config
+        delta.message(&net.config, viewer, &delta.plan(id))?.dns_config
     };
     assert_eq!(dns(PEER).unwrap().extra_records[0].value, "100.64.0.77");
     assert_eq!(dns(STRANGER), None);

@@ -28,7 +28,7 @@ fn only_permitted_nodes_send_queries_and_only_to_connectors_that_the_policy_name
     let map = |id| full_map(&net.netmap_input(), &net.config, id, net.now, Encoding::Raw);
     let change = |id| {
         let viewer = net.state.node(id).unwrap();
-        delta.message(&net.config, viewer, &delta.outline(id)).unwrap()
+        delta.message(&net.config, viewer, &delta.plan(id)).unwrap()
     };
 
     let routes = |id| map(id).dns_config.unwrap().routes.unwrap();

@@ -272,13 +272,13 @@ impl Viewers {
 
     /// Checks that a viewer that gets the frame of its group gets what it would get alone.
     fn assert_sharing_is_exact(&self, delta: &Delta) {
-        let mut outlines = BTreeMap::new();
+        let mut plans = BTreeMap::new();
         for id in self.streams.keys().copied() {
-            let outline = delta.outline(id);
-            let of_group = outlines.entry(delta.group(id)).or_insert_with(|| outline.clone());
-            assert_eq!(*of_group, outline, "outline of node {id}");
+            let plan = delta.plan(id);
+            let of_group = plans.entry(delta.group(id)).or_insert_with(|| plan.clone());
+            assert_eq!(*of_group, plan, "plan of node {id}");
             if delta.is_shared_with(id) {
-                let shared = delta.frame(&self.net.config, &outline, Encoding::Raw);
+                let shared = delta.frame(&self.net.config, &plan, Encoding::Raw);
                 let own = frames_for(&self.net, delta, id, Encoding::Raw);
                 assert_eq!(DeltaFrames::of(shared), own, "frames of node {id}");
             }

@@ -50,7 +50,7 @@ fn sent(net: &mut Netmaps) -> [Option<DnsConfig>; 2] {
     let delta = net.take_delta();
     [1, 2].map(NodeId).map(|id| {
         let viewer = net.state.node(id).unwrap();
-        delta.message(&net.config, viewer, &delta.outline(id))?.dns_config
+        delta.message(&net.config, viewer, &delta.plan(id))?.dns_config
     })
 }
 

@@ -28,7 +28,7 @@ fn tailnet(nodes: u8) -> Netmaps {
 
 fn message_for(net: &Netmaps, delta: &Delta, viewer: NodeId) -> Option<MapResponse> {
     let viewer = delta.netmap_input().state.node(viewer)?;
-    delta.message(&net.config, viewer, &delta.outline(viewer.id))
+    delta.message(&net.config, viewer, &delta.plan(viewer.id))
 }
 
 fn frame(net: &Netmaps, delta: &Delta, viewer: NodeId, encoding: Encoding) -> bytes::Bytes {

@@ -49,7 +49,7 @@ fn dns_overrides_replace_only_their_keys_until_they_are_deleted() {
         let delta = net.take_delta();
         assert!(delta.concerns_clients());
         let viewer = net.state.node(id).unwrap();
-        let message = delta.message(&net.config, viewer, &delta.outline(id));
+        let message = delta.message(&net.config, viewer, &delta.plan(id));
         let dns = message.unwrap().dns_config.unwrap();
         assert_eq!(dns.domains, ["net.example.com", expected]);
         assert_eq!(dns.fallback_resolvers[0].addr, "192.0.2.1");
@@ -68,7 +68,7 @@ fn all_spellings_of_a_split_domain_are_one_route() {
         net.ok(pb::PatchSplitDns { updates, configured });
         let delta = net.take_delta();
         let viewer = net.state.node(id).unwrap();
-        let message = delta.message(&net.config, viewer, &delta.outline(id));
+        let message = delta.message(&net.config, viewer, &delta.plan(id));
         let routes = message.unwrap().dns_config.unwrap().routes.unwrap();
         assert_eq!((routes.len(), &*routes["a.test"][0].addr), (1, address));
     }

@@ -186,10 +186,10 @@ fn many_new_nodes_are_not_copied_for_each_viewer_with_a_new_filter() {
     }
     let delta = net.take_delta();
     let viewer = delta.netmap_input().state.node(ALICE).unwrap();
-    let outline = delta.outline(ALICE);
-    let shared = delta.frame(&net.config, &outline, Encoding::Raw).unwrap();
+    let plan = delta.plan(ALICE);
+    let shared = delta.frame(&net.config, &plan, Encoding::Raw).unwrap();
     let (told, _) =
-        delta.frames_for(&net.config, viewer, &outline, Encoding::Raw, |_| Some(shared.clone()));
+        delta.frames_for(&net.config, viewer, &plan, Encoding::Raw, |_| Some(shared.clone()));
     let DeltaFrames::Pieces(pieces) = told else {
         panic!("expected pieces, got {told:?}");
     };

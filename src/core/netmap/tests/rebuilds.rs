@@ -111,7 +111,7 @@ fn rebuilds(net: &mut Netmaps) -> bool {
     let client = client(net, VIEWER);
     let delta = net.take_delta();
     let viewer = delta.netmap_input().state.node(VIEWER).unwrap();
-    let message = delta.message(&net.config, viewer, &delta.outline(VIEWER));
+    let message = delta.message(&net.config, viewer, &delta.plan(VIEWER));
     client.rebuilds_for(&message.unwrap())
 }
 

@@ -90,8 +90,8 @@ impl Scenario {
             writeln!(self.printed, "to {device}:").unwrap();
             let id = self.devices[&device.parse().unwrap()];
             let viewer = delta.netmap_input().state.node(id).unwrap();
-            let outline = delta.outline(viewer.id);
-            match delta.message(&self.net.config, viewer, &outline) {
+            let plan = delta.plan(viewer.id);
+            match delta.message(&self.net.config, viewer, &plan) {
                 Some(message) => self.print(&message),
                 None => self.printed.push_str("  nothing\n"),
             }

@@ -133,7 +133,7 @@ fn a_move_to_another_host_makes_no_viewer_rebuild_its_netmap() {
     net.advertise(host, "tcp:80", false);
     let delta = net.take_delta();
     let viewer = net.state.node(VIEWER).unwrap();
-    let message = delta.message(&net.config, viewer, &delta.outline(VIEWER)).unwrap();
+    let message = delta.message(&net.config, viewer, &delta.plan(VIEWER)).unwrap();
     assert_eq!(message.peers_changed.len(), 2);
     assert!(message.node.is_none() && message.dns_config.is_none());
 }

@@ -28,7 +28,7 @@ fn tailnet(policy: &Value) -> Netmaps {
 fn rebuilds(net: &mut Netmaps) -> bool {
     let delta = net.take_delta();
     let server = delta.netmap_input().state.node(SERVER).unwrap();
-    let message = delta.message(&net.config, server, &delta.outline(SERVER)).unwrap();
+    let message = delta.message(&net.config, server, &delta.plan(SERVER)).unwrap();
     assert!(!message.packet_filters.is_empty());
     message.collect_services.is_some()
 }

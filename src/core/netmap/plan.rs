@@ -1,4 +1,4 @@
-//! Outline of a change: the peers and users that a delta contains, before encoding.
+//! Plan of a delta: the peers and users that it contains, before encoding.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,10 +22,10 @@ const NEW_NODES_MAX: usize = 4096;
 const OWN_PEERS_MAX: usize = 8;
 
 /// Content of a delta for the peers of a viewer, with all values on which its bytes depend: viewers
-/// with equal outlines get the same bytes. The viewer itself can be in its outline, because other
+/// with equal plans get the same bytes. The viewer itself can be in its plan, because other
 /// viewers of its class see it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Outline {
+pub struct DeltaPlan {
     /// True if so many peers differ that a full map is better; then only [`Self::removed`] is set.
     pub(super) is_too_long: bool,
     /// Changed users who own a visible node.
@@ -43,8 +43,8 @@ pub struct Outline {
     pub(super) is_continuation: bool,
 }
 
-impl Outline {
-    /// Computes the outline for all viewers that are in the classes and have the placements of
+impl DeltaPlan {
+    /// Computes the plan for all viewers that are in the classes and have the placements of
     /// `viewer` before and after the change.
     pub(super) fn of(
         (before, after): (&NetmapInput, &NetmapInput),
@@ -64,30 +64,30 @@ impl Outline {
             return Self { is_too_long: true, removed: visible.removed, ..Self::default() };
         }
         let users = change.users.iter().copied();
-        let mut outline = Self {
+        let mut plan = Self {
             users: users.filter(|user| sees_user(after, viewer, *user)).collect(),
             ..Self::default()
         };
         for (id, change) in candidates((before, after), change, viewer) {
             let known = before.engine.sees(viewer, *id);
             let as_patch = known && !visible.changed.contains(id);
-            outline.add(after, viewer, *id, change, known, as_patch);
+            plan.add(after, viewer, *id, change, known, as_patch);
         }
         let is_other = |id: &&NodeId| !change.nodes.contains_key(*id);
         for id in visible.added.union(&visible.changed).filter(is_other) {
-            outline.full.insert(*id, after.routes(viewer, *id));
+            plan.full.insert(*id, after.routes(viewer, *id));
         }
         if !is_planted(Bug::RemovalOmitted) {
             let removed = visible.removed.iter().filter(is_other);
-            outline.removed.extend(removed);
+            plan.removed.extend(removed);
         }
         let has_new_expiry = |id: &NodeId| {
             visible.added.contains(id)
                 || change.nodes.get(id).is_some_and(|node_change| node_change.expiry)
         };
-        let expiring = outline.full.keys().copied().filter(has_new_expiry);
-        outline.advances_expiry = advances_expiry((before, after), viewer, expiring, now);
-        outline
+        let expiring = plan.full.keys().copied().filter(has_new_expiry);
+        plan.advances_expiry = advances_expiry((before, after), viewer, expiring, now);
+        plan
     }
 
     /// Adds a changed node. `known` is true if the node was visible before, `as_patch` if a patch
@@ -129,7 +129,7 @@ impl Outline {
             || self.removed.contains(&viewer)
     }
 
-    /// Splits the outline into parts without `viewer`, and a last part with the few peers around it.
+    /// Splits the plan into parts without `viewer`, and a last part with the few peers around it.
     /// The removed peers come first, because a new peer can have the address of one.
     pub(super) fn split_around(&self, viewer: NodeId) -> (Vec<Self>, Self) {
         let ids = self.peers();
@@ -173,13 +173,13 @@ impl Outline {
         }
     }
 
-    /// Returns the outline without the viewer itself.
+    /// Returns the plan without the viewer itself.
     pub(super) fn without(&self, viewer: NodeId) -> Self {
-        let mut outline = self.clone();
-        outline.full.remove(&viewer);
-        outline.patched.remove(&viewer);
-        outline.removed.remove(&viewer);
-        outline
+        let mut plan = self.clone();
+        plan.full.remove(&viewer);
+        plan.patched.remove(&viewer);
+        plan.removed.remove(&viewer);
+        plan
     }
 }
 

@@ -44,7 +44,7 @@ const TARGETS = {
 
 const targets = (rule: Node, services: string[]) => strings(find(rule, 'dst')).map((dst) => ({ dst, services }));
 
-export function outline(text: string) {
+export function summarize(text: string) {
   const { root, isWellFormed } = parse(text);
   const lineOf = lineCounter(text);
   const groups = members(find(root, 'groups')).map(
@@ -67,7 +67,7 @@ export function outline(text: string) {
   };
 }
 
-export type Outline = ReturnType<typeof outline>;
+export type PolicySummary = ReturnType<typeof summarize>;
 
 function rulesOf(text: string, root: Node | undefined, section: Rule['section']) {
   const lineOf = lineCounter(text);
