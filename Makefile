@@ -46,13 +46,13 @@ CARGO_TEST := cargo test --locked --workspace
 # PROFILE=dev measures or attacks the build of the tests instead of a release build.
 ifeq ($(PROFILE),dev)
 PROFILE_BUILD := $(TEST_BUILD)
-PROFILE_FOLDER := debug
+PROFILE_DIR := debug
 else ifeq ($(PROFILE),checked)
 PROFILE_BUILD := cargo build --locked --workspace --profile checked --test simulation --bin hydrascale
-PROFILE_FOLDER := checked
+PROFILE_DIR := checked
 else
 PROFILE_BUILD := $(RELEASE_BUILD)
-PROFILE_FOLDER := release
+PROFILE_DIR := release
 endif
 
 .DEFAULT_GOAL := help
@@ -95,7 +95,7 @@ check: setup-build
 	@$(STAGE) workflows $$(.ci/tools --path actionlint) .github/workflows/*.yml
 	@$(STAGE) deny $(CARGO_DENY) --locked --workspace check licenses bans sources
 
-# UPDATE=1 replaces the expected figures. PROFILES=folder keeps the profile of each workload, for callgrind_annotate.
+# UPDATE=1 replaces the expected figures. PROFILES=directory keeps the profile of each workload, for callgrind_annotate.
 gate: setup-build
 	@.ci/tools valgrind
 	@$(STAGE) gate-build $(TEST_BUILD) --bin cost-gate

@@ -1,12 +1,12 @@
 # make bench ROW="fan-out memory" ARGS="--pairs 1"
 #
 # ROW selects rows, and ARGS passes options; benches/README.md lists both. PROFILE=dev measures the build of the tests,
-# and RESULTS=folder replaces the folder `bench` of the cache. HEADSCALE=file names the executable for ROW=headscale.
-# Errors get no backtraces: in a storm, each refused connection of the load generator would capture one.
+# and RESULTS=directory replaces the directory `bench` of the cache. HEADSCALE=file names the executable for
+# ROW=headscale. Errors get no backtraces: in a storm, each refused connection of the load generator would capture one.
 # Both versions of the server link the shared RocksDB library of the tests.
 
-BENCH = $(CARGO_TARGET_DIR)/$(PROFILE_FOLDER)/hs-bench $(if $(RESULTS),--results $(RESULTS))
-BENCH_BASELINE_PROFILE = $(if $(filter debug,$(PROFILE_FOLDER)),dev,release)
+BENCH = $(CARGO_TARGET_DIR)/$(PROFILE_DIR)/hs-bench $(if $(RESULTS),--results $(RESULTS))
+BENCH_BASELINE_PROFILE = $(if $(filter debug,$(PROFILE_DIR)),dev,release)
 BENCH_BASELINE = $(BASELINE_SERVER)$(if $(filter release,$(BENCH_BASELINE_PROFILE)),-release)
 BENCH_WITHOUT_BASELINE := floor burst scale transfer follower steady snapshot logins api policy tailnets headscale
 BENCH_NEEDS_BASELINE = $(if $(ROW),$(filter-out $(BENCH_WITHOUT_BASELINE),$(ROW)),yes)

@@ -10,12 +10,12 @@
 # make test-packages  install and run the packages, the image, the compose file, cloud-init and the Helm chart
 # make test-processors  run the releases for amd64 and arm64 on emulated processors, in one cluster with native replicas
 # make cli-targets    check that the command line compiles for macOS and Windows
-# make advisories     check the dependencies against RustSec's database; ADVISORY_DB=folder uses a clone of it
+# make advisories     check the dependencies against RustSec's database; ADVISORY_DB=directory uses a clone of it
 # make simulate       run every command under 2,000 seeds of simulated faults
 # make properties     run the property tests RUNS times (30), each time with other generated cases
 # make planted        prove that the tests detect known bugs
 # make fuzz           fuzz every parser until it has had TIME seconds of CPU in all
-# make reproducible   build the release twice in different folders, and compare the files
+# make reproducible   build the release twice in different directories, and compare the files
 #
 # Not steps of release-check:
 # make frozen         print the table of a frozen replica and a dead host behind each balancer
@@ -27,7 +27,7 @@
   dist-arm64 test-processors cli-targets simulate properties planted fuzz reproducible frozen coverage fixtures report
 
 CRASH_ROUNDS ?= 200
-# End of the name of a folder of results, so that those of another executable do not count.
+# End of the name of a directory of results, so that those of another executable do not count.
 OF_EXECUTABLE = $(if $(HYDRASCALE_BIN),-$(shell sha256sum "$(HYDRASCALE_BIN)" | cut -c1-16))
 # The revision that upgrade tests start from: the newest release before this commit. 8f1c640f is 0.1.0, tagged or not.
 PREVIOUS ?= $(shell git describe --tags --abbrev=0 --match 'v[0-9]*' --exclude v0.1.0 HEAD^ 2>/dev/null || echo 8f1c640f)
@@ -56,8 +56,8 @@ audit-kills:
 attack: setup-build
 	@.ci/tools namespace
 	@$(STAGE) attack-build $(PROFILE_BUILD) --bin hs-attack
-	@ulimit -Sn hard; $(STAGE) attack .ci/report $(CARGO_TARGET_DIR)/$(PROFILE_FOLDER)/hs-attack \
-	  $(HYDRASCALE_TEST_CACHE)/attack/$(shell .ci/code-commit)-$(PROFILE_FOLDER)$(OF_EXECUTABLE)
+	@ulimit -Sn hard; $(STAGE) attack .ci/report $(CARGO_TARGET_DIR)/$(PROFILE_DIR)/hs-attack \
+	  $(HYDRASCALE_TEST_CACHE)/attack/$(shell .ci/code-commit)-$(PROFILE_DIR)$(OF_EXECUTABLE)
 
 # RUNS=N SEED=N choose the runs, and JOBS=N performs N at once.
 # The cache keeps the results of each commit and the histories that failed.
@@ -66,8 +66,8 @@ chaos-long: setup-build
 	@.ci/tools namespace faketime haproxy curl python pebble tailscale
 	@$(STAGE) chaos-build cargo build --locked --workspace --profile $(SERIES_PROFILE) --test simulation \
 	  --bin hydrascale --bin chaos
-	@$(STAGE) chaos-long .ci/report $(SERIES_FOLDER)/chaos long \
-	  --folder $(HYDRASCALE_TEST_CACHE)/chaos-long$(OF_EXECUTABLE) $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED)) \
+	@$(STAGE) chaos-long .ci/report $(SERIES_DIR)/chaos long \
+	  --dir $(HYDRASCALE_TEST_CACHE)/chaos-long$(OF_EXECUTABLE) $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED)) \
 	  $(if $(JOBS),--jobs $(JOBS))
 
 soak: setup-build
@@ -102,7 +102,7 @@ advisories:
 # `checked`, as planted and chaos-long do; PROFILE=dev uses the build of the tests instead.
 SELECTED = $(SEED)$(SEEDS)$(TIER)$(BUG)
 SERIES_PROFILE = $(or $(PROFILE),$(if $(SELECTED),dev,checked))
-SERIES_FOLDER = $(CARGO_TARGET_DIR)/$(SERIES_PROFILE:dev=debug)
+SERIES_DIR = $(CARGO_TARGET_DIR)/$(SERIES_PROFILE:dev=debug)
 SIMULATION = $(CARGO_TEST) --profile $(SERIES_PROFILE) --test simulation
 SIMULATE = $(if $(SELECTED),,.ci/report) env HYDRASCALE_SIM_SEED=$(SEED) HYDRASCALE_SIM_SEEDS=$(SEEDS) \
   HYDRASCALE_SIM_BUG=$(BUG) HYDRASCALE_SIM_SHRINK=$(SHRINK) $(SIMULATION) -- --ignored --nocapture --test-threads 1

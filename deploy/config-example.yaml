@@ -4,7 +4,7 @@
 # Keys that also exist in headscale have the same meaning here; `cluster:` is specific to Hydrascale.
 # Every key can also be set by an environment variable: HYDRASCALE_ (or HEADSCALE_), then the key in
 # upper case with `_` for `.`, such as HYDRASCALE_CLUSTER_DATA_DIR. Relative paths are relative to
-# the folder of this file. `hydrascale configtest` checks the file and lists its errors.
+# the directory of this file. `hydrascale configtest` checks the file and lists its errors.
 
 # URL at which clients reach the cluster: a load balancer, or a DNS name that resolves to all
 # replicas. Must be the same on all replicas. This value matches the unmodified haproxy.cfg, which
@@ -235,8 +235,8 @@ log:
 #   output_form: 0.30
 
 # Automatic backups by this replica, at its start and then at this interval. `keep` is the number of
-# backups to retain. The packages create this directory; put it on another disk than the data folder,
-# and copy the files to another site. Remove the block to turn backups off.
+# backups to retain. The packages create this directory; put it on another disk than the data
+# directory, and copy the files to another site. Remove the block to turn backups off.
 backup:
   directory: /var/backups/hydrascale
   interval: 24h
@@ -283,10 +283,11 @@ backup:
 #     partner: {issuer: "https://id.partner.example", client_id: a, client_secret_path: /etc/b}
 
 cluster:
-  # Folder for all persistent data of this replica. Initialize the first replica with `hydrascale
+  # Directory for all persistent data of this replica. Initialize the first replica with `hydrascale
   # cluster init`. For each further one, create a token with `hydrascale cluster join-token create`
-  # and run `hydrascale cluster join TOKEN`. Without a `cluster:` block, the folder is `hydrascale`
-  # beside headscale's database (database.sqlite.path), or beside noise.private_key_path.
+  # and run `hydrascale cluster join TOKEN`. Without a `cluster:` block, the directory is
+  # `hydrascale` beside headscale's database (database.sqlite.path), or beside
+  # noise.private_key_path.
   data_dir: /var/lib/hydrascale
 
   # Name of the replica in status and logs [default: the hostname]. The name and the address below

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Entrypoint of the container image.
 #
-# In a container with the folders of headscale, the program runs under that name, as in headscale's
+# In a container with the directories of headscale, the program runs under that name, as in headscale's
 # image. Otherwise, and whenever /var/lib/hydrascale has data of another user than root, it runs as
 # `hydrascale`, and changes from root to the user hydrascale. Any other user that the container is
 # started with stays.
@@ -9,7 +9,7 @@ set -eu
 
 name=hydrascale
 if [ -d /etc/headscale ] || [ -d /var/lib/headscale ]; then
-  # The error about an unreadable folder counts as data.
+  # The error about an unreadable directory counts as data.
   [ -n "$(find /var/lib/hydrascale -mindepth 1 -maxdepth 1 ! -uid 0 2>&1)" ] || name=headscale
 fi
 
@@ -22,9 +22,9 @@ if [ "$name" = hydrascale ] && [ "$(id -u)" -eq 0 ]; then
   }
 fi
 
-for folder in /var/lib/headscale /run/headscale; do
-  if [ "$name" = headscale ] && [ -d $folder ] && [ ! -w $folder ] && [ "$(id -u)" -ne 0 ]; then
-    echo "warning: cannot write $folder; give it to user $(id -u) (\`chown -R\` for a volume, the option \`uid\` for a tmpfs), or set \`user: root\`" >&2
+for dir in /var/lib/headscale /run/headscale; do
+  if [ "$name" = headscale ] && [ -d $dir ] && [ ! -w $dir ] && [ "$(id -u)" -ne 0 ]; then
+    echo "warning: cannot write $dir; give it to user $(id -u) (\`chown -R\` for a volume, the option \`uid\` for a tmpfs), or set \`user: root\`" >&2
   fi
 done
 

@@ -1,6 +1,7 @@
 # Traefik 3 in front of a Hydrascale cluster, with TLS. Replace the name, the certificate and the three addresses. In each
 # config.yaml, set `server_url: https://hs.example.com`, and list the address of Traefik in `trusted_proxies`. This is a
-# dynamic configuration; Traefik would read a file of this name in /etc/traefik or its working folder as the static one.
+# dynamic configuration; Traefik would read a file of this name in /etc/traefik or its working directory as the static
+# one.
 #
 #   traefik --providers.file.filename=/etc/traefik/dynamic/hydrascale.yaml --entryPoints.websecure.address=:443 \
 #     --entryPoints.web.address=:80 --entryPoints.web.http.redirections.entryPoint.to=websecure

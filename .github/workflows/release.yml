@@ -180,7 +180,7 @@ jobs:
         run: docker login --username "$REGISTRY_USER" --password-stdin "${IMAGE%%/*}" <<<"$REGISTRY_TOKEN"
       - name: Build and push the images
         run: |
-          # This folder replaces the stage `build` of the Containerfile.
+          # This directory replaces the stage `build` of the Containerfile.
           mkdir -p /tmp/build/src/target/release
           tar --extract --file /tmp/assets/*.tar.gz --directory /tmp/build/src/target/release
           for target in "" headscale; do

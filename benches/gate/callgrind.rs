@@ -27,9 +27,9 @@ pub(crate) fn processor() -> &'static str {
 }
 
 /// Returns valgrind's command line, without the program. It writes a profile of each
-/// [`crate::meter::Section`] into `folder`.
-pub(crate) fn command_line(folder: &Path) -> Vec<String> {
-    let output = format!("--callgrind-out-file={}", folder.join(PROFILE).display());
+/// [`crate::meter::Section`] into `dir`.
+pub(crate) fn command_line(dir: &Path) -> Vec<String> {
+    let output = format!("--callgrind-out-file={}", dir.join(PROFILE).display());
     let words = [
         "valgrind",
         "--tool=callgrind",
@@ -44,8 +44,8 @@ pub(crate) fn command_line(folder: &Path) -> Vec<String> {
 }
 
 /// Reads the profile of the section with this index, counted from zero.
-pub(crate) fn profile(folder: &Path, index: usize) -> Result<String> {
-    let path = folder.join(format!("{PROFILE}.{}", index + 1));
+pub(crate) fn profile(dir: &Path, index: usize) -> Result<String> {
+    let path = dir.join(format!("{PROFILE}.{}", index + 1));
     std::fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))
 }
 

@@ -31,8 +31,8 @@ struct Arguments {
     /// Replace the expected figures by the measured ones
     #[arg(long)]
     update: bool,
-    /// Keep the profile of each workload in this folder, for callgrind_annotate
-    #[arg(long, value_name = "FOLDER")]
+    /// Keep the profile of each workload in this directory, for callgrind_annotate
+    #[arg(long, value_name = "DIR")]
     profiles: Option<PathBuf>,
     /// Only run the workloads, and print their sections as JSON
     #[arg(long, hide = true, exclusive = true)]
@@ -75,12 +75,12 @@ fn run_workloads(wrapper: &[String]) -> Result<Vec<Section>> {
     Ok(serde_json::from_str(&sections)?)
 }
 
-/// Runs the workloads under callgrind; keeps their profiles in the given folder.
+/// Runs the workloads under callgrind; keeps their profiles in the given directory.
 fn measure(profiles: Option<&Path>) -> Result<Figures> {
-    let folder = tempfile::tempdir()?;
-    let mut sections = run_workloads(&callgrind::command_line(folder.path()))?;
+    let dir = tempfile::tempdir()?;
+    let mut sections = run_workloads(&callgrind::command_line(dir.path()))?;
     for (index, section) in sections.iter_mut().enumerate() {
-        let profile = callgrind::profile(folder.path(), index)?;
+        let profile = callgrind::profile(dir.path(), index)?;
         let instructions = callgrind::instructions(&profile)?;
         section.costs.insert(Metric::Instructions, instructions);
         if let Some(profiles) = profiles {
@@ -129,7 +129,7 @@ fn check(expected: &Figures, measured: &Figures) -> Result<()> {
     }
     ensure!(
         verdict.failures.is_empty(),
-        "costs have increased:\n  {}\nFind the cause with `make gate PROFILES=folder` and \
+        "costs have increased:\n  {}\nFind the cause with `make gate PROFILES=directory` and \
          callgrind_annotate. If the cost is intended, run `make gate UPDATE=1` (exponents are in \
          benches/gate/workloads.rs) and give the reason in the commit message.",
         verdict.failures.join("\n  ")

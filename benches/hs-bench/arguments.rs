@@ -46,8 +46,8 @@ pub(crate) struct Arguments {
     /// Print the hottest functions of each run, and record no results; needs perf
     #[arg(long)]
     pub(crate) profile: bool,
-    /// Folder of the results [default: bench in HYDRASCALE_TEST_CACHE]
-    #[arg(long, value_name = "FOLDER", global = true)]
+    /// Directory of the results [default: bench in HYDRASCALE_TEST_CACHE]
+    #[arg(long, value_name = "DIR", global = true)]
     pub(crate) results: Option<PathBuf>,
 }
 

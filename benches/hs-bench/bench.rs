@@ -82,10 +82,10 @@ pub(crate) struct Bench {
     context: Context,
     arguments: Arguments,
     results: Results,
-    /// Number of scratch folders so far.
-    folders: Cell<usize>,
-    /// Scratch folder that is deleted when the next one is created.
-    last_folder: RefCell<Option<PathBuf>>,
+    /// Number of scratch directories so far.
+    dirs: Cell<usize>,
+    /// Scratch directory that is deleted when the next one is created.
+    last_dir: RefCell<Option<PathBuf>>,
 }
 
 impl Bench {
@@ -94,8 +94,8 @@ impl Bench {
             context,
             results: Results::open(arguments.results.as_deref())?,
             arguments,
-            folders: Cell::new(0),
-            last_folder: RefCell::new(None),
+            dirs: Cell::new(0),
+            last_dir: RefCell::new(None),
         })
     }
 
@@ -196,11 +196,11 @@ impl Bench {
         self.arguments.executable(side)
     }
 
-    /// Returns a context with a new, empty scratch folder, and deletes the previous one.
+    /// Returns a context with a new, empty scratch directory, and deletes the previous one.
     pub(crate) fn fresh_context(&self) -> Result<Context> {
-        let number = self.folders.replace(self.folders.get() + 1);
-        let context = self.context.in_subfolder(&number.to_string())?;
-        if let Some(previous) = self.last_folder.replace(Some(context.scratch().to_owned())) {
+        let number = self.dirs.replace(self.dirs.get() + 1);
+        let context = self.context.in_subdir(&number.to_string())?;
+        if let Some(previous) = self.last_dir.replace(Some(context.scratch().to_owned())) {
             // A killed process may still create a file. The rest is deleted at the end.
             let _ = fs::remove_dir_all(previous);
         }
@@ -213,9 +213,9 @@ impl Bench {
         self.fresh_context()
     }
 
-    /// Keeps the current scratch folder, for its logs.
-    pub(crate) fn keep_folder(&self) {
-        self.last_folder.take();
+    /// Keeps the current scratch directory, for its logs.
+    pub(crate) fn keep_dir(&self) {
+        self.last_dir.take();
     }
 
     /// Starts a cluster in a fresh context, after all earlier processes have exited.
@@ -251,7 +251,7 @@ impl Bench {
         if !self.arguments.profile {
             return Ok(work.await);
         }
-        let profile = Profile::start(&self.context, self.results.folder(), workload, pids).await?;
+        let profile = Profile::start(&self.context, self.results.dir(), workload, pids).await?;
         let done = work.await;
         println!("{}", profile.finish().await?);
         Ok(done)

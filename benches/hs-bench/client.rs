@@ -85,7 +85,7 @@ async fn join_fleet(cluster: &Cluster, key: &str, size: usize) -> Result<Fleet> 
 
 async fn join(cluster: &Cluster, key: &str, number: u32) -> Result<Tailscaled> {
     let replica = cluster.replica(number as usize % cluster.size())?;
-    let scratch = replica.folder().parent().context("no scratch folder")?;
+    let scratch = replica.dir().parent().context("no scratch directory")?;
     let options = ClientOptions {
         hostname: format!("official{number}"),
         control_url: format!("http://{}", replica.client_address()),

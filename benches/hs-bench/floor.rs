@@ -16,9 +16,9 @@ const SECONDS: Duration = Duration::from_secs(2);
 pub(crate) async fn run(bench: &Bench) -> Result<()> {
     for pair in bench.missing_pairs(WORKLOAD, 1, PAIRS) {
         let hs_load = bench.executable(Side::Floor)?;
-        let folder = bench.context().scratch().to_owned();
+        let dir = bench.context().scratch().to_owned();
         let seconds = bench.seconds(SECONDS);
-        let figures = spawn_blocking(move || measure_all(&hs_load, &folder, seconds)).await??;
+        let figures = spawn_blocking(move || measure_all(&hs_load, &dir, seconds)).await??;
         bench.record(pair, &Sample::all(WORKLOAD, 1, Side::Floor, &figures))?;
     }
     Ok(())

@@ -136,14 +136,14 @@ async fn start(bench: &Bench, side: Side) -> Result<Control> {
 async fn start_headscale(bench: &Bench) -> Result<Control> {
     let executable = bench.executable(Side::Headscale)?;
     let context = bench.context_alone().await?;
-    let folder = context.scratch();
-    fs::write(folder.join("config.yaml"), CONFIG)?;
+    let dir = context.scratch();
+    fs::write(dir.join("config.yaml"), CONFIG)?;
     let command = |line: &str| {
         let mut command = Command::new(&executable);
-        command.current_dir(folder).args(line.split(' ')).args(["--config", "config.yaml"]);
+        command.current_dir(dir).args(line.split(' ')).args(["--config", "config.yaml"]);
         command
     };
-    let process = Process::start("headscale", command("serve"), &folder.join("log"))?;
+    let process = Process::start("headscale", command("serve"), &dir.join("log"))?;
     wait::until_ok("headscale serves clients", LIMIT, async || fetch_server_key(ADDRESS).await)
         .await?;
     let call = async |line: &str| -> Result<Value> {

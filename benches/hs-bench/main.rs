@@ -84,7 +84,7 @@ async fn measure(context: Context, arguments: Arguments) -> Result<ExitCode> {
         println!("---- {name}");
         if let Err(error) = (rows.run)(&bench).await {
             println!("FAIL {name}: {error:#}");
-            bench.keep_folder();
+            bench.keep_dir();
             failed.push(name);
         }
     }

@@ -23,15 +23,15 @@ pub(crate) struct Profile {
 }
 
 impl Profile {
-    /// Starts to sample the processes into a new file in `folder`.
+    /// Starts to sample the processes into a new file in `dir`.
     pub(crate) async fn start(
         context: &Context,
-        folder: &Path,
+        dir: &Path,
         workload: &str,
         pids: &[u32],
     ) -> Result<Self> {
         let mut files =
-            (0..u32::MAX).map(|number| folder.join(format!("{workload}-{number}.perf.data")));
+            (0..u32::MAX).map(|number| dir.join(format!("{workload}-{number}.perf.data")));
         let file = files.find(|file| !file.exists()).context("too many profiles")?;
         let pids: Vec<String> = pids.iter().map(u32::to_string).collect();
         let mut command = Command::new("perf");

@@ -13,9 +13,9 @@ use anyhow::{Context as _, Result, ensure};
 use crate::results::{self, Results};
 
 /// Prints the tables of `file`, or else of this commit's results, and writes the plots into the
-/// folder of the results.
-pub(crate) fn run(folder: Option<&Path>, file: Option<&Path>) -> Result<()> {
-    let results = Results::open(folder)?;
+/// directory of the results.
+pub(crate) fn run(dir: Option<&Path>, file: Option<&Path>) -> Result<()> {
+    let results = Results::open(dir)?;
     let file = file.map_or_else(|| results.file(), Path::to_owned);
     let records = results::read(&file)?;
     ensure!(!records.is_empty(), "no results in {}", file.display());
@@ -27,7 +27,7 @@ pub(crate) fn run(folder: Option<&Path>, file: Option<&Path>) -> Result<()> {
     for (name, svg) in
         [("cost.svg", plot::build(&workloads)?), ("peers.svg", peers::build(&workloads)?)]
     {
-        let plot = results.folder().join(name);
+        let plot = results.dir().join(name);
         fs::write(&plot, svg).with_context(|| format!("write {}", plot.display()))?;
         println!("Plot: {}", plot.display());
     }

@@ -7,15 +7,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_kit::program::cache_folder;
+use hydrascale_kit::program::cache_dir;
 use serde::{Deserialize, Serialize};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
 use crate::bench::{Sample, Side};
 
-/// Default folder, below the cache folder.
-const FOLDER: &str = "bench";
+/// Default directory, below the cache directory.
+const DIR: &str = "bench";
 /// Suffix of the commit if the work tree differs from it.
 const DIRTY: &str = "-dirty";
 
@@ -40,34 +40,34 @@ pub(crate) struct Record {
 
 /// Results of the commit that is checked out.
 pub(crate) struct Results {
-    folder: PathBuf,
+    dir: PathBuf,
     commit: String,
     /// Content of the file when it was opened.
     records: Vec<Record>,
 }
 
 impl Results {
-    /// Reads the existing results in `folder`, or else in the default folder.
-    pub(crate) fn open(folder: Option<&Path>) -> Result<Self> {
-        let folder = folder.map_or_else(|| cache_folder().join(FOLDER), Path::to_owned);
-        fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
+    /// Reads the existing results in `dir`, or else in the default directory.
+    pub(crate) fn open(dir: Option<&Path>) -> Result<Self> {
+        let dir = dir.map_or_else(|| cache_dir().join(DIR), Path::to_owned);
+        fs::create_dir_all(&dir).with_context(|| format!("create {}", dir.display()))?;
         let mut commit = git(&["rev-parse", "--short=7", "HEAD"])?;
         if !git(&["status", "--porcelain"])?.is_empty() {
             commit += DIRTY;
         }
-        let mut results = Self { folder, commit, records: Vec::new() };
+        let mut results = Self { dir, commit, records: Vec::new() };
         results.records = read(&results.file())?;
         Ok(results)
     }
 
-    /// Returns the folder of the file.
-    pub(crate) fn folder(&self) -> &Path {
-        &self.folder
+    /// Returns the directory of the file.
+    pub(crate) fn dir(&self) -> &Path {
+        &self.dir
     }
 
     /// Returns the path of the file, which may not exist.
     pub(crate) fn file(&self) -> PathBuf {
-        self.folder.join(format!("{}.jsonl", self.commit))
+        self.dir.join(format!("{}.jsonl", self.commit))
     }
 
     /// Returns true if the work tree differs from the commit.

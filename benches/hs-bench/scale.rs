@@ -111,7 +111,8 @@ async fn full_map(metric: &'static str, plan: &Plan, key: usize) -> Result<Figur
     Ok(Figure::new(metric, fleet.traffic().full_map_bytes as f64, "B"))
 }
 
-/// Returns the length of a file, or of all files in a folder. The database may delete files meanwhile.
+/// Returns the length of a file, or of all files in a directory. The database may delete files
+/// meanwhile.
 fn file_bytes(path: &Path) -> u64 {
     match fs::read_dir(path) {
         Ok(entries) => entries.flatten().map(|entry| file_bytes(&entry.path())).sum(),

@@ -66,7 +66,7 @@ async fn create_stores(bench: &Bench) -> Result<Vec<Store>> {
     let context = bench.fresh_context()?;
     let mut stores = Vec::new();
     for side in bench.sides(&[Side::Current, Side::Baseline]) {
-        let context = context.in_subfolder(&side.to_string())?;
+        let context = context.in_subdir(&side.to_string())?;
         let executable = bench.executable(side)?;
         let mut cluster =
             Cluster::start_executable(&context, &executable, 1, Options::PRODUCTION).await?;
@@ -133,7 +133,7 @@ impl Store {
         let rate = size as f64 / begin.elapsed().as_secs_f64();
         self.nodes = nodes;
         let replica = self.cluster.replica(0)?;
-        self.backup = replica.folder().join(format!("{nodes}.backup"));
+        self.backup = replica.dir().join(format!("{nodes}.backup"));
         let file = self.backup.to_string_lossy();
         replica.command(&["backup", "create", &file]).await?;
         self.cluster.terminate(0).await?;
@@ -188,7 +188,7 @@ impl Store {
             ensure!(
                 begin.elapsed() < READY_LIMIT,
                 "the replica is not ready: see {}",
-                replica.folder().display()
+                replica.dir().display()
             );
             tokio::time::sleep(LOOK_EVERY).await;
         }

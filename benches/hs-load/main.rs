@@ -29,8 +29,8 @@ struct Arguments {
 enum Command {
     /// Measure the limits of this machine: disk, cryptography, sockets and compression
     Floor {
-        /// Folder on the disk to measure
-        folder: PathBuf,
+        /// Directory on the disk to measure
+        dir: PathBuf,
         #[arg(long, default_value_t = 5)]
         seconds: u64,
     },
@@ -119,9 +119,9 @@ fn main() -> Result<()> {
 
 async fn run(command: Command) -> Result<()> {
     match command {
-        Command::Floor { folder, seconds } => {
+        Command::Floor { dir, seconds } => {
             let seconds = Duration::from_secs(seconds);
-            for figure in floor::measure_all(&std::env::current_exe()?, &folder, seconds)? {
+            for figure in floor::measure_all(&std::env::current_exe()?, &dir, seconds)? {
                 println!("{}: {:.2} {}", figure.metric, figure.value, figure.unit);
             }
             Ok(())

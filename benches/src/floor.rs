@@ -21,10 +21,10 @@ const SOCKETS: u32 = 1000;
 /// Approximate size of one changed endpoint on the wire.
 pub const DELTA_BYTES: usize = 200;
 
-/// Measures all limits: the disk of `folder` for the duration `seconds`, the other limits for
+/// Measures all limits: the disk of `dir` for the duration `seconds`, the other limits for
 /// about a second in total. `hs_load` is the executable for [`write_loop`].
-pub fn measure_all(hs_load: &Path, folder: &Path, seconds: Duration) -> Result<Vec<Figure>> {
-    let disk = sync_rate(folder, seconds)?;
+pub fn measure_all(hs_load: &Path, dir: &Path, seconds: Duration) -> Result<Vec<Figure>> {
+    let disk = sync_rate(dir, seconds)?;
     let write = write_loop(hs_load, SOCKETS as usize, DELTA_BYTES)?.cpu / SOCKETS;
     let measured = [
         ("fdatasync rate", disk.per_second, "1/s"),

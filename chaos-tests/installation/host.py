@@ -46,11 +46,11 @@ def voters(place):
 
 
 class Test(unittest.TestCase):
-    """Test with a folder and a bridge. A failed one keeps the folder, which has the logs."""
+    """Test with a directory and a bridge. A failed one keeps the directory, which has the logs."""
 
     def setUp(self):
-        self.folder = Path(tempfile.mkdtemp(prefix="hydrascale-installation-"))
-        self.folder.chmod(0o755)
+        self.directory = Path(tempfile.mkdtemp(prefix="hydrascale-installation-"))
+        self.directory.chmod(0o755)
         run("mount", "-t", "tmpfs", "tmpfs", "/run")
         run("sh", "-ec", f"ip link set lo up; ip link add hub up type bridge; ip addr add {SUBNET}.1/24 dev hub")
         self.addCleanup(run, "ip", "link", "delete", "hub")
@@ -59,9 +59,9 @@ class Test(unittest.TestCase):
         failures = len(result.failures + result.errors)
         super().run(result)
         if len(result.failures + result.errors) == failures:
-            shutil.rmtree(self.folder, ignore_errors=True)
+            shutil.rmtree(self.directory, ignore_errors=True)
         else:
-            print(f"the logs are in {self.folder}")
+            print(f"the logs are in {self.directory}")
 
     def network(self, address):
         """Returns the path of a new network namespace with an address on the bridge."""
@@ -76,23 +76,23 @@ class Test(unittest.TestCase):
 
     def start(self, name, command, stop=signal.SIGKILL, **options):
         """Starts a process that ends with the test."""
-        with open(self.folder / f"{name}.log", "a") as log:
+        with open(self.directory / f"{name}.log", "a") as log:
             process = subprocess.Popen(list(map(str, command)), stdin=subprocess.DEVNULL, stdout=log, stderr=log, **options)
         self.addCleanup(lambda: (process.send_signal(stop), process.wait()))
         return process
 
     def overlay(self, base):
-        """Returns a shell command that mounts a writable copy of a root, and the folder at which it does."""
-        upper, work, root = (self.folder / f"{name}{next(numbers)}" for name in ["upper", "work", "root"])
-        for folder in upper, work, root:
-            folder.mkdir()
+        """Returns a shell command that mounts a writable copy of a root, and the directory at which it does."""
+        upper, work, root = (self.directory / f"{name}{next(numbers)}" for name in ["upper", "work", "root"])
+        for directory in upper, work, root:
+            directory.mkdir()
         return f"mount -t overlay overlay -o lowerdir={ROOTS / base},upperdir={upper},workdir={work} {root}", root
 
 
 class Container:
     """Process in the image, with a read-only root and without capabilities."""
 
-    def __init__(self, test, name, command, *, network, user, mounts, environment=None, folder="/"):
+    def __init__(self, test, name, command, *, network, user, mounts, environment=None, directory="/"):
         mount, root = test.overlay("image")
         lines = [mount, f"hostname {name}", f"mount --rbind /dev {root}/dev", f"mount --rbind /proc {root}/proc"]
         for target, source in mounts.items():
@@ -101,7 +101,7 @@ class Container:
         lines += [f"mount -o remount,bind,ro {root}", f'exec chroot {root} "$@"']
         variables = [f"{key}={value}" for key, value in {"PATH": PATH, **(environment or {})}.items()]
         self.inside = ["setpriv", f"--reuid={user}", f"--regid={user}", "--clear-groups", "--no-new-privs"]
-        self.inside += ["env", "-i", f"--chdir={folder}", *variables]
+        self.inside += ["env", "-i", f"--chdir={directory}", *variables]
         enter = ["nsenter", f"--net={network}", "unshare", "--mount", "--uts", "sh", "-ec", "\n".join(lines), "sh"]
         self.process = test.start(name, [*enter, *self.inside, *command])
 

@@ -28,7 +28,7 @@ KUBECTL = """#!/bin/sh -e
 {kubectl} --token={token} auth can-i --quiet create "pods/$2" --subresource=exec
 pod=$2
 shift 3
-exec sh "{folder}/$pod.exec" "$@"
+exec sh "{directory}/$pod.exec" "$@"
 """
 
 
@@ -47,7 +47,7 @@ def api(method, path, body=None):
 class Kubelet:
     def __init__(self, test):
         self.test, self.pods, self.events, self.is_stopped = test, {}, [], threading.Event()
-        self.hosts = test.folder / "hosts"
+        self.hosts = test.directory / "hosts"
         thread = threading.Thread(target=self.watch)
         thread.start()
         test.addCleanup(lambda: (self.is_stopped.set(), thread.join()))
@@ -115,14 +115,14 @@ class Pod:
         user = self.spec["securityContext"]["runAsUser"]
         self.container = Container(self.test, self.name, command, network=self.network, user=user, mounts=mounts, environment=environment)
         self.process = self.container.process
-        (self.test.folder / f"{self.name}.exec").write_text(f'exec {shlex.join(self.container.exec_command())} "$@"')
+        (self.test.directory / f"{self.name}.exec").write_text(f'exec {shlex.join(self.container.exec_command())} "$@"')
 
     def job_path(self):
         """Returns a search path whose kubectl has the rights of the pod's service account."""
         token = api("POST", f"serviceaccounts/{self.spec['serviceAccountName']}/token", {"spec": {}})["status"]["token"]
-        text = KUBECTL.format(kubectl=run("which", "kubectl").strip(), token=token, folder=self.test.folder)
-        run("install", "-D", "/dev/stdin", self.test.folder / "bin/kubectl", input=text)
-        return f"{self.test.folder}/bin:{os.environ['PATH']}"
+        text = KUBECTL.format(kubectl=run("which", "kubectl").strip(), token=token, directory=self.test.directory)
+        run("install", "-D", "/dev/stdin", self.test.directory / "bin/kubectl", input=text)
+        return f"{self.test.directory}/bin:{os.environ['PATH']}"
 
     def volume(self, volume):
         name, files = f"{self.uid}-{volume['name']}", {}
@@ -133,11 +133,11 @@ class Pod:
         elif "secret" in volume:
             data = api("GET", f"secrets/{volume['secret']['secretName']}").get("data", {})
             files = {key: base64.b64decode(value).decode() for key, value in data.items()}
-        folder = self.test.folder / name
-        run("install", "-d", "-m", "2775", "-g", self.spec["securityContext"]["fsGroup"], folder)
+        directory = self.test.directory / name
+        run("install", "-d", "-m", "2775", "-g", self.spec["securityContext"]["fsGroup"], directory)
         for key, text in files.items():
-            (folder / key).write_text(text)
-        return folder
+            (directory / key).write_text(text)
+        return directory
 
     def probe(self):
         self.has_started = self.has_started or self.passes("startupProbe")

@@ -17,7 +17,7 @@ CONTROLLERS = "statefulset,job,serviceaccount,garbagecollector,disruption,pvc-pr
 class Chart(Test):
     def test_the_manifests_match_the_schemas_of_kubernetes(self):
         run("helm", "lint", "--strict", CHART, *VALUES)
-        manifests = self.folder / "manifests.yaml"
+        manifests = self.directory / "manifests.yaml"
         manifests.write_text(run("helm", "template", "hs", CHART, *VALUES, "--set=replicas=5,secrets={oidc}"))
         run("kubernetes-validate", "--strict", manifests)
         self.assertIn("hs-relay-4", manifests.read_text())
@@ -93,23 +93,23 @@ class Chart(Test):
         run("helm", "install", "hs", CHART, *VALUES)
         run("kubectl", "rollout", "status", "statefulset/hs", "--timeout=5m")
         kubelet.container("hs-0").run("hydrascale users create alice")
-        backup = self.folder / "backup"
+        backup = self.directory / "backup"
         backup.write_bytes(b64decode(kubelet.container("hs-0").run("hydrascale backup create - | base64")))
         with backup.open("rb") as file:
             rebuild("hs-0", names, "hydrascale backup restore -", stdin=file)
         rebuild("hs-1", ["hs-0", "hs-2"], "hydrascale cluster recover --unsafe --yes")
 
     def start_control_plane(self):
-        self.enterContext(contextlib.chdir(self.folder))
-        self.enterContext(patch.dict(os.environ, KUBECONFIG=f"{self.folder}/kubeconfig", HOME=str(self.folder), NO_PROXY="*"))
+        self.enterContext(contextlib.chdir(self.directory))
+        self.enterContext(patch.dict(os.environ, KUBECONFIG=f"{self.directory}/kubeconfig", HOME=str(self.directory), NO_PROXY="*"))
         config = {
             "clusters": [{"name": "test", "cluster": {"server": SERVER, "insecure-skip-tls-verify": True}}],
             "users": [{"name": "test", "user": {"token": ADMIN_TOKEN}}],
             "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
             "current-context": "test",
         }
-        (self.folder / "kubeconfig").write_text(json.dumps(config))
-        (self.folder / "tokens").write_text(f"{ADMIN_TOKEN},admin,admin,system:masters\n")
+        (self.directory / "kubeconfig").write_text(json.dumps(config))
+        (self.directory / "tokens").write_text(f"{ADMIN_TOKEN},admin,admin,system:masters\n")
         run(*"openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=hs.example.com -keyout key -out certificate".split())
         self.start("etcd", ["etcd"])
         flags = f"""--etcd-servers=http://127.0.0.1:2379 --cert-dir=. --advertise-address={SUBNET}.1 --token-auth-file=tokens

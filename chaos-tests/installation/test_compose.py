@@ -25,11 +25,11 @@ def image_config():
 class Image(Test):
     def test_both_commands_of_headscale_run_without_root(self):
         self.assertEqual(image_config()["User"], f"{USER}:{USER}")
-        config = self.folder / "config.yaml"
+        config = self.directory / "config.yaml"
         config.write_text(HEADSCALE_CONFIG)
         mounts = {"/etc/headscale/config.yaml": config}
         for target in "/var/lib/headscale", "/run/headscale":
-            mounts[target] = self.folder / target.replace("/", "-")
+            mounts[target] = self.directory / target.replace("/", "-")
             run("install", "--directory", f"--owner={USER}", mounts[target])
         network = self.network(f"{SUBNET}.10")
         for users, command in enumerate([["serve"], ["headscale", "serve"]], start=1):
@@ -50,7 +50,7 @@ class Compose(Test):
         addresses = {name: service["networks"]["default"]["ipv4_address"] for name, service in services.items() if "networks" in service}
         self.networks = {name: self.network(addresses.get(name, f"{SUBNET}.2")) for name in services}
         haproxy = ["nsenter", f"--net={self.networks['haproxy']}", shutil.which("haproxy"), "-f"]
-        variables = {**services["haproxy"]["environment"], "HYDRASCALE_HAPROXY_SOCKET": f"{self.folder}/admin.sock"}
+        variables = {**services["haproxy"]["environment"], "HYDRASCALE_HAPROXY_SOCKET": f"{self.directory}/admin.sock"}
         self.start("haproxy", [*haproxy, services["haproxy"]["volumes"][0]["source"]], env=variables)
 
         replicas = self.up()
@@ -76,14 +76,15 @@ class Compose(Test):
         service = self.project["services"][name]
         image = image_config()
         self.assertIn(f"{service['user']}:x:{USER}:{USER}:", (ROOTS / "image/etc/passwd").read_text())
-        # A new volume gets the content and the owner of the image's folder. The image's folder of the socket is writable.
+        # A new volume gets the content and the owner of the image's directory. The image's directory of the socket is
+        # writable.
         volumes = {mount["target"]: mount["source"] for mount in service["volumes"]} | {"/run/hydrascale": f"run-{name}"}
-        mounts = {target: self.folder / source for target, source in volumes.items()}
+        mounts = {target: self.directory / source for target, source in volumes.items()}
         for target, source in mounts.items():
             if not source.exists():
                 run("cp", "-a", f"{ROOTS}/image{target}", source)
         for config in service.get("configs", []):
-            mounts[config["target"]] = self.folder / f"{name}.yaml"
+            mounts[config["target"]] = self.directory / f"{name}.yaml"
             mounts[config["target"]].write_text(self.project["configs"][config["source"]]["content"])
         return Container(
             self,
@@ -93,5 +94,5 @@ class Compose(Test):
             user=USER,
             mounts=mounts,
             environment=service.get("environment"),
-            folder=service.get("working_dir", "/"),
+            directory=service.get("working_dir", "/"),
         )

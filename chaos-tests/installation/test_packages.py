@@ -93,7 +93,7 @@ class Packages(Test):
         machine.run("systemctl enable --now headscale")
         self.assertIn("hydrascale-import-headscale", machine.run("apt-get install --yes /dist/hydrascale.deb"))
         machine.run("not hydrascale-import-headscale; systemctl is-active headscale", input="n\n")
-        # The service cannot read this folder.
+        # The service cannot read this directory.
         machine.run("mv /etc/headscale/policy.hujson /root; ln -s /root/policy.hujson /etc/headscale")
         machine.run("not hydrascale-import-headscale --yes; systemctl is-active headscale")
         machine.run("mv /root/policy.hujson /etc/headscale")
@@ -153,12 +153,12 @@ class Packages(Test):
             {DEPLOY}/../deploy/build/relocate $HYDRASCALE_PREDECESSOR previous/usr
             sed -i 's/^Version: .*/Version: 0.0.1/' previous/DEBIAN/control
             dpkg-deb -Znone --build previous"""
-        run("sh", "-ec", script, cwd=self.folder)
-        return self.folder / "previous.deb"
+        run("sh", "-ec", script, cwd=self.directory)
+        return self.directory / "previous.deb"
 
     def headscale_deb(self):
         """Returns a package with the paths of headscale's, and one of its databases. Its program only waits."""
-        root = self.folder / "headscale"
+        root = self.directory / "headscale"
         files = {
             "DEBIAN/control": "Package: headscale\nVersion: 0.25.1\nArchitecture: all\nMaintainer: test\nDescription: test\n",
             "usr/bin/headscale": "#!/bin/sh\nexec sleep infinity\n",
@@ -173,4 +173,4 @@ class Packages(Test):
         database.executescript((DEPLOY / "../src/migration/testdata/0.25.sql").read_text())
         database.close()
         run("dpkg-deb", "-Znone", "--build", root)
-        return self.folder / "headscale.deb"
+        return self.directory / "headscale.deb"

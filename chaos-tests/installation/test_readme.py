@@ -7,7 +7,7 @@ import re
 from host import DEPLOY, DIST, PATH, ROOTS, SUBNET, Test, run, until
 
 # What the demo prints in place of each word of the README.
-VALUES = {"URL": r"--login-server (\S+)", "KEY": r"--auth-key (\S+)", "FOLDER": r"--data-dir (\S+)"}
+VALUES = {"URL": r"--login-server (\S+)", "KEY": r"--auth-key (\S+)", "DIR": r"--data-dir (\S+)"}
 
 
 def commands(*sections):
@@ -35,12 +35,12 @@ class Readme(Test):
         install, demo, *others = commands("Install", "Try it")
         run(*self.shell, install, input="y\n")
         self.start("demo", [*self.shell, f"exec {demo}"])
-        log = self.folder / "demo.log"
+        log = self.directory / "demo.log"
         until("the demo has started", lambda: "Press Ctrl-C" in log.read_text())
         values = {word: re.search(pattern, log.read_text())[1] for word, pattern in VALUES.items()}
         pongs = 0
         for number, line in enumerate(others):
-            line = re.sub(r"\b(URL|KEY|FOLDER)\b", lambda placeholder: values[placeholder[1]], line)
+            line = re.sub(r"\b(URL|KEY|DIR)\b", lambda placeholder: values[placeholder[1]], line)
             if line.endswith("&"):
                 self.start(f"line-{number}", [*self.shell, f"exec {line[:-1]}"])
             else:
@@ -58,7 +58,7 @@ class Readme(Test):
         self.assertRegex(run("rpm", "--query", "--requires", DIST / "hydrascale.rpm"), r"libc\.so\.6\(GLIBC_2\.3[4-9]\)")
 
     def test_the_packages_and_the_image_contain_the_tested_file(self):
-        run("dpkg-deb", "--extract", DIST / "hydrascale.deb", self.folder / "deb")
-        run("sh", "-ec", f"mkdir rpm; rpm2archive -n - <{DIST}/hydrascale.rpm | tar -x -C rpm", cwd=self.folder)
-        for file in self.folder / "deb/usr", self.folder / "rpm/usr", ROOTS / "image/usr/local":
+        run("dpkg-deb", "--extract", DIST / "hydrascale.deb", self.directory / "deb")
+        run("sh", "-ec", f"mkdir rpm; rpm2archive -n - <{DIST}/hydrascale.rpm | tar -x -C rpm", cwd=self.directory)
+        for file in self.directory / "deb/usr", self.directory / "rpm/usr", ROOTS / "image/usr/local":
             self.assertEqual(sha256(file / "bin/hydrascale"), sha256(DIST / "hydrascale"), file)

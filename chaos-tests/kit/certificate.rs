@@ -22,26 +22,26 @@ pub fn make(scratch: &Path, name: &str) -> Result<()> {
     write(scratch, vec![name.to_owned(), HOSTED_NAME.to_owned()])
 }
 
-/// Creates a certificate for the addresses of all replicas in [`relay_folder`].
+/// Creates a certificate for the addresses of all replicas in [`relay_dir`].
 pub(crate) fn make_for_relays(scratch: &Path) -> Result<()> {
-    let folder = relay_folder(scratch);
-    fs::create_dir_all(&folder)?;
+    let dir = relay_dir(scratch);
+    fs::create_dir_all(&dir)?;
     let names = (0..REPLICAS_MAX).map(|index| replica_ip(index).to_string());
-    write(&folder, names.collect())
+    write(&dir, names.collect())
 }
 
-/// Returns the folder of the relays' certificate, which clients trust as well.
-pub(crate) fn relay_folder(scratch: &Path) -> PathBuf {
+/// Returns the directory of the relays' certificate, which clients trust as well.
+pub(crate) fn relay_dir(scratch: &Path) -> PathBuf {
     scratch.join("relay-certificate")
 }
 
-fn write(folder: &Path, names: Vec<String>) -> Result<()> {
+fn write(dir: &Path, names: Vec<String>) -> Result<()> {
     let made = rcgen::generate_simple_self_signed(names)?;
     let certificate = made.cert.pem();
     let key = made.signing_key.serialize_pem();
     let files = [(CERTIFICATE, &certificate), (KEY, &key), (BOTH, &format!("{certificate}{key}"))];
     for (file, text) in files {
-        let path = folder.join(file);
+        let path = dir.join(file);
         fs::write(&path, text).with_context(|| format!("write {}", path.display()))?;
     }
     Ok(())

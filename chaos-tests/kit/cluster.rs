@@ -2,7 +2,7 @@
 
 mod clock;
 mod config;
-mod folder;
+mod data_dir;
 mod leap;
 mod members;
 mod preload;
@@ -24,7 +24,7 @@ use tokio::time::sleep;
 
 pub use clock::{CLOCK_DELAY, Skew, TIME_TOLERANCE, ms_ahead, time_of};
 pub use config::{Options, TIMING_MULTIPLIER, Tls};
-pub use folder::{CopyOf, FolderCopy};
+pub use data_dir::{CopyOf, DirCopy};
 pub use leap::Leap;
 pub use members::Exit;
 pub use replica::{Replica, sum_of};
@@ -34,7 +34,7 @@ pub use state::{Node, check_addresses, nodes_of};
 use crate::{address::BALANCER_IP, certificate, program::Program, runner::Context, wait};
 use replica::READY_LIMIT;
 
-/// Name of the executable in the scenario's folder.
+/// Name of the executable in the scenario's directory.
 const EXECUTABLE: &str = "hydrascale";
 /// Time limit for repeating a command, and interval between two attempts.
 const RETRY_LIMIT: Duration = Duration::from_secs(45);

@@ -26,7 +26,7 @@ use crate::address::{BALANCER_IP, REPLICAS_MAX, replica_ip};
 
 /// Environment variable that is set in the harness process inside the namespace.
 const INSIDE: &str = "HYDRASCALE_CHAOS_INSIDE";
-/// Mount point of the client programs. The cache folder may be in a home that only its owner can
+/// Mount point of the client programs. The cache directory may be in a home that only its owner can
 /// read, and clients run as separate users.
 pub const CLIENTS: &str = "/mnt";
 const PASSWD: &str = "/etc/passwd";
@@ -101,18 +101,19 @@ fn unshare() -> Command {
     command
 }
 
-/// Removes a folder with files of the users of a namespace, which only root of a namespace may do.
-pub(crate) fn remove_folder(folder: &Path) {
-    let remove = |()| run(unshare().args(["rm", "-rf", "--"]).arg(folder));
-    if let Err(error) = unmount_below(folder).and_then(remove) {
-        println!("cannot remove {}: {error:#}", folder.display());
+/// Removes a directory with files of the users of a namespace, which only root of a namespace may
+/// do.
+pub(crate) fn remove_dir(dir: &Path) {
+    let remove = |()| run(unshare().args(["rm", "-rf", "--"]).arg(dir));
+    if let Err(error) = unmount_below(dir).and_then(remove) {
+        println!("cannot remove {}: {error:#}", dir.display());
     }
 }
 
-fn unmount_below(folder: &Path) -> Result<()> {
+fn unmount_below(dir: &Path) -> Result<()> {
     let mounts = fs::read_to_string("/proc/self/mounts")?;
     let points = mounts.lines().filter_map(|line| line.split(' ').nth(1));
-    let mut below = points.rev().filter(|point| Path::new(point).starts_with(folder));
+    let mut below = points.rev().filter(|point| Path::new(point).starts_with(dir));
     below.try_for_each(|point| run(Command::new("umount").args(["--lazy", point])))
 }
 

@@ -12,7 +12,7 @@ pub const SERVER: &str = "HYDRASCALE_BIN";
 /// Environment variable for another executable of the first replica of each cluster, such as a
 /// script that runs the build for another processor in an emulator.
 pub const FIRST_SERVER: &str = "HYDRASCALE_FIRST_BIN";
-/// Environment variable for the folder where build output, tools and clients are cached.
+/// Environment variable for the directory where build output, tools and clients are cached.
 const CACHE: &str = "HYDRASCALE_TEST_CACHE";
 /// Environment variable for the version of [`Program::Tailscale`]; default is the newest.
 const TAILSCALE: &str = "HYDRASCALE_TAILSCALE";
@@ -47,23 +47,23 @@ pub enum Program {
     Pebble,
     /// Python library that verifies identity tokens.
     PyJwt,
-    /// Folder with the programs of PostgreSQL.
+    /// Directory with the programs of PostgreSQL.
     Postgres,
     /// Python with its standard library.
     Python,
-    /// Folder with gRPC for Python and its code generator.
+    /// Directory with gRPC for Python and its code generator.
     GrpcTools,
-    /// Folder with the Python client of Tailscale's API.
+    /// Directory with the Python client of Tailscale's API.
     PythonClient,
     /// Checker of Prometheus.
     Promtool,
-    /// Folder with the Python packages of schemathesis.
+    /// Directory with the Python packages of schemathesis.
     Schemathesis,
     /// Library that is preloaded before the C library and reads the time from a file.
     Faketime,
     /// OpenSSH client.
     Ssh,
-    /// Folder with `tailscaled` and `tailscale` of the version under test.
+    /// Directory with `tailscaled` and `tailscale` of the version under test.
     Tailscale,
     /// The same of the oldest version that is served.
     TailscaleOldest,
@@ -75,17 +75,17 @@ pub enum Program {
     RustClient,
     /// etcd, for comparison of failover times and write rates.
     Etcd,
-    /// Folder with the control plane of Kubernetes and Tailscale's operator.
+    /// Directory with the control plane of Kubernetes and Tailscale's operator.
     Kubernetes,
     /// Chromium.
     Chromium,
-    /// Folder with the packages of `node/package.json`.
+    /// Directory with the packages of `node/package.json`.
     NodePackages,
-    /// Folder with the npm packages of Lighthouse.
+    /// Directory with the npm packages of Lighthouse.
     Lighthouse,
     /// Example server of `zitadel/oidc`.
     Zitadel,
-    /// Folder with Keycloak in `server`, and its Java in `jdk`.
+    /// Directory with Keycloak in `server`, and its Java in `jdk`.
     Keycloak,
     /// Command of `api-clients/cmd` with this name.
     ApiClient(&'static str),
@@ -97,8 +97,7 @@ impl Program {
         let Some(name) = self.tool() else {
             return env::var_os(SERVER).map_or_else(built_server, PathBuf::from);
         };
-        let clients =
-            if netns::is_inside() { PathBuf::from(netns::CLIENTS) } else { client_folder() };
+        let clients = if netns::is_inside() { PathBuf::from(netns::CLIENTS) } else { client_dir() };
         let path = tools::path(name, &clients);
         if let Self::ApiClient(command) = self {
             return path.join(command);
@@ -162,22 +161,22 @@ pub fn is_tailscale_at_least(minor: u32) -> bool {
     version.split('.').nth(1).and_then(|own| own.parse().ok()) >= Some(minor)
 }
 
-/// Returns the server executable next to this one, or one folder above: tests are in
+/// Returns the server executable next to this one, or one directory above: tests are in
 /// `target/debug/deps`.
 fn built_server() -> PathBuf {
     let own = env::current_exe().unwrap_or_default();
-    let folders = own.ancestors().skip(1).take(2).map(|folder| folder.join("hydrascale"));
-    let found = folders.clone().find(|path| path.is_file());
-    found.or_else(|| folders.last()).unwrap_or_default()
+    let dirs = own.ancestors().skip(1).take(2).map(|dir| dir.join("hydrascale"));
+    let found = dirs.clone().find(|path| path.is_file());
+    found.or_else(|| dirs.last()).unwrap_or_default()
 }
 
-/// Returns the folder into which `.ci/tools` installs.
-pub(crate) fn client_folder() -> PathBuf {
-    cache_folder().join("clients")
+/// Returns the directory into which `.ci/tools` installs.
+pub(crate) fn client_dir() -> PathBuf {
+    cache_dir().join("clients")
 }
 
-/// Returns the folder of builds, tools and results, which all checkouts share.
-pub fn cache_folder() -> PathBuf {
+/// Returns the directory of builds, tools and results, which all checkouts share.
+pub fn cache_dir() -> PathBuf {
     let home = || PathBuf::from(env::var_os("HOME").unwrap_or_default()).join(".cache/hydrascale");
     env::var_os(CACHE).map_or_else(home, PathBuf::from)
 }

@@ -342,8 +342,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_request_without_an_answer_does_not_keep_others_waiting() {
-        let folder = tempfile::tempdir().unwrap();
-        let socket = folder.path().join("socket");
+        let dir = tempfile::tempdir().unwrap();
+        let socket = dir.path().join("socket");
         let listener = UnixListener::bind(&socket).unwrap();
         let route = Route { from: LocalApi(socket), peer: "peer".to_owned(), port: web::PORT };
         let release = Arc::new(Notify::new());

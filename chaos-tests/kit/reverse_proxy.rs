@@ -31,53 +31,53 @@ pub enum ReverseProxy {
 impl ReverseProxy {
     /// Starts the proxy for a cluster with [`Tls::Balancer`], without waiting until it listens.
     pub fn start(self, context: &Context) -> Result<Process> {
-        let folder = &context.scratch().to_string_lossy();
+        let dir = &context.scratch().to_string_lossy();
         let command = match self {
-            Self::Nginx => nginx(folder, NGINX),
+            Self::Nginx => nginx(dir, NGINX),
             Self::NginxWithDefaultTimeouts => {
                 let lines = NGINX.lines().filter(|line| !line.contains("_timeout "));
-                nginx(folder, &Vec::from_iter(lines).join("\n"))
+                nginx(dir, &Vec::from_iter(lines).join("\n"))
             }
-            Self::Caddy => caddy(folder),
-            Self::Traefik => traefik(folder),
+            Self::Caddy => caddy(dir),
+            Self::Traefik => traefik(dir),
         };
         Process::start("proxy", command?, &context.scratch().join("proxy.log"))
     }
 }
 
-/// Replaces the example addresses of the replicas and the folder of the certificate.
-fn adapt(configuration: &str, folder: &str) -> String {
-    configuration.replace("192.0.2.", "10.99.0.").replace("/etc/ssl/hydrascale", folder)
+/// Replaces the example addresses of the replicas and the directory of the certificate.
+fn adapt(configuration: &str, dir: &str) -> String {
+    configuration.replace("192.0.2.", "10.99.0.").replace("/etc/ssl/hydrascale", dir)
 }
 
-fn nginx(folder: &str, configuration: &str) -> Result<Command> {
-    let site = adapt(configuration, folder)
-        .replace("listen 443", &format!("listen {}", balancer_address()));
-    let file = format!("{folder}/nginx.conf");
-    let main = format!("daemon off; master_process off; pid {folder}/nginx.pid; events {{}}");
+fn nginx(dir: &str, configuration: &str) -> Result<Command> {
+    let site =
+        adapt(configuration, dir).replace("listen 443", &format!("listen {}", balancer_address()));
+    let file = format!("{dir}/nginx.conf");
+    let main = format!("daemon off; master_process off; pid {dir}/nginx.pid; events {{}}");
     fs::write(&file, format!("{main} http {{ access_log off;\n{site}}}"))?;
     let mut command = Command::new(Program::Nginx.path());
     command.args(["-e", "stderr", "-c", &file]);
     Ok(command)
 }
 
-fn caddy(folder: &str) -> Result<Command> {
+fn caddy(dir: &str) -> Result<Command> {
     let url = Tls::Balancer.url();
-    let tls = format!("{folder}/tls");
+    let tls = format!("{dir}/tls");
     let site = format!("{url} {{\nbind {BALANCER_IP}\ntls {tls}.crt {tls}.key");
     let site =
-        adapt(include_str!("../../deploy/Caddyfile"), folder).replace("hs.example.com {", &site);
-    let file = format!("{folder}/Caddyfile");
+        adapt(include_str!("../../deploy/Caddyfile"), dir).replace("hs.example.com {", &site);
+    let file = format!("{dir}/Caddyfile");
     fs::write(&file, format!("{{\nadmin off\n}}\n{site}"))?;
     let mut command = Command::new(Program::CaddyProxy.path());
-    command.args(["run", "--config", &file]).env("HOME", folder);
+    command.args(["run", "--config", &file]).env("HOME", dir);
     Ok(command)
 }
 
-fn traefik(folder: &str) -> Result<Command> {
-    let routes = adapt(include_str!("../../deploy/traefik.yaml"), folder)
+fn traefik(dir: &str) -> Result<Command> {
+    let routes = adapt(include_str!("../../deploy/traefik.yaml"), dir)
         .replace("hs.example.com", &BALANCER_IP.to_string());
-    let file = format!("{folder}/hydrascale.yaml");
+    let file = format!("{dir}/hydrascale.yaml");
     fs::write(&file, routes)?;
     let address = balancer_address();
     let mut command = Command::new(Program::Traefik.path());

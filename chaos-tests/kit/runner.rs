@@ -15,7 +15,7 @@ use futures::future::LocalBoxFuture;
 use tempfile::TempDir;
 
 pub use self::scenario::{Group, Scenario};
-use crate::{netns, program::client_folder, wait};
+use crate::{netns, program::client_dir, wait};
 
 /// Exit code of a program that has no verdict, because its input is invalid or the harness failed.
 pub const HARNESS_FAILED: u8 = 4;
@@ -24,15 +24,16 @@ const END_LIMIT: Duration = Duration::from_secs(10);
 
 /// Environment variable for the seed of the random decisions. The seed of a run is always printed.
 const SEED: &str = "HYDRASCALE_CHAOS_SEED";
-/// Environment variable that keeps the scratch folder of a run, also after success.
+/// Environment variable that keeps the scratch directory of a run, also after success.
 const KEEP: &str = "HYDRASCALE_CHAOS_KEEP";
 /// Environment variable that says that no other test runs meanwhile, so that all bounds on time apply.
 const ALONE: &str = "HYDRASCALE_CHAOS_ALONE";
 /// Environment variable that tells the process in the namespace the name of its scenario.
 const SCENARIO: &str = "HYDRASCALE_CHAOS_SCENARIO";
-/// Environment variable that tells the process in the namespace its scratch folder.
+/// Environment variable that tells the process in the namespace its scratch directory.
 const SCRATCH: &str = "HYDRASCALE_CHAOS_SCRATCH";
-/// File of the scratch folder in which the process in the namespace leaves the error of its scenario.
+/// File of the scratch directory in which the process in the namespace leaves the error of its
+/// scenario.
 const ERROR_FILE: &str = "error.txt";
 
 /// Context of a running scenario.
@@ -44,13 +45,13 @@ pub struct Context {
 }
 
 impl Context {
-    /// Returns the scratch folder of this scenario.
+    /// Returns the scratch directory of this scenario.
     pub fn scratch(&self) -> &Path {
         &self.scratch
     }
 
-    /// Returns a context whose scratch folder is a new subfolder of this one.
-    pub fn in_subfolder(&self, name: &str) -> Result<Self> {
+    /// Returns a context whose scratch directory is a new subdirectory of this one.
+    pub fn in_subdir(&self, name: &str) -> Result<Self> {
         let scratch = self.scratch.join(name);
         fs::create_dir(&scratch).with_context(|| format!("create {}", scratch.display()))?;
         Ok(Self { scratch, ..self.clone() })
@@ -105,9 +106,9 @@ fn inside(groups: &[Group]) -> Result<()> {
         seed: seed()?,
         alone: scenario.alone || env::var_os(ALONE).is_some(),
     };
-    netns::set_up(context.scratch(), &client_folder()).context("set up the namespace")?;
+    netns::set_up(context.scratch(), &client_dir()).context("set up the namespace")?;
     let error_file = context.scratch().join(ERROR_FILE);
-    let context = context.in_subfolder("run")?;
+    let context = context.in_subdir("run")?;
     let begin = Instant::now();
     let done = block_on(async {
         let done = tokio::time::timeout(scenario.limit, (scenario.run)(context)).await;
@@ -139,7 +140,7 @@ fn process_ids() -> impl Iterator<Item = u32> {
 }
 
 /// Entry point of a program that performs one task inside a namespace, with a given seed. Keeps the
-/// scratch folder unless the task succeeds.
+/// scratch directory unless the task succeeds.
 pub fn alone(
     name: &str,
     seed: u64,
@@ -162,7 +163,7 @@ fn alone_inside(
     work: impl FnOnce(Context) -> LocalBoxFuture<'static, Result<ExitCode>>,
 ) -> Result<ExitCode> {
     let scratch = new_scratch()?;
-    netns::set_up(scratch.path(), &client_folder()).context("set up the namespace")?;
+    netns::set_up(scratch.path(), &client_dir()).context("set up the namespace")?;
     println!("{name}: seed {seed}");
     let context = Context { scratch: scratch.path().to_owned(), seed, alone: true };
     let done = block_on(async { work(context).await });
@@ -220,19 +221,19 @@ fn seed() -> Result<u64> {
     }
 }
 
-/// Makes a folder readable for all users. Clients run as separate users, in subfolders.
-fn make_traversable(folder: &Path) -> Result<()> {
+/// Makes a directory readable for all users. Clients run as separate users, in subdirectories.
+fn make_traversable(dir: &Path) -> Result<()> {
     use std::os::unix::fs::PermissionsExt as _;
-    fs::set_permissions(folder, fs::Permissions::from_mode(0o755))?;
+    fs::set_permissions(dir, fs::Permissions::from_mode(0o755))?;
     Ok(())
 }
 
-/// Deletes the scratch folder of a successful run, unless the environment says otherwise.
+/// Deletes the scratch directory of a successful run, unless the environment says otherwise.
 fn keep_unless(succeeded: bool, scratch: TempDir) {
     if !succeeded || env::var_os(KEEP).is_some() {
         println!("data and logs are kept in {}", scratch.keep().display());
     } else if fs::remove_dir_all(scratch.path()).is_err() {
-        netns::remove_folder(scratch.path());
+        netns::remove_dir(scratch.path());
     }
 }
 
@@ -243,9 +244,9 @@ mod tests {
     #[test]
     fn a_run_that_did_not_succeed_keeps_its_logs() {
         let scratch = new_scratch().unwrap();
-        let folder = scratch.path().to_owned();
+        let dir = scratch.path().to_owned();
         keep_unless(false, scratch);
-        fs::remove_dir(folder).unwrap();
+        fs::remove_dir(dir).unwrap();
     }
 
     #[test]

@@ -1,6 +1,6 @@
-"""Writes the report of the long commands into the folder `report` of the cache: .ci/report [COMMAND...]
+"""Writes the report of the long commands into the directory `report` of the cache: .ci/report [COMMAND...]
 
-COMMAND runs first. It writes its figures as NAME.json into the folder HYDRASCALE_RESULTS. They replace the earlier
+COMMAND runs first. It writes its figures as NAME.json into the directory HYDRASCALE_RESULTS. They replace the earlier
 figures of that name in `report/results`, also if the command fails or is interrupted, and its exit code is returned.
 """
 
@@ -18,8 +18,8 @@ import plot
 import sections
 
 ROOT = Path(__file__).resolve().parents[2]
-FOLDER = Path(os.environ.get("HYDRASCALE_TEST_CACHE", Path.home() / ".cache/hydrascale")) / "report"
-RESULTS = FOLDER / "results"
+DIR = Path(os.environ.get("HYDRASCALE_TEST_CACHE", Path.home() / ".cache/hydrascale")) / "report"
+RESULTS = DIR / "results"
 INTRODUCTION = """\
 This report lists what the simulation, the fault runs, the soak, the attacks and the fuzzer found. In the repository,
 `chaos-tests/README.md` says what each command proves, and `chaos-tests/src/DESIGN.md` defines the faults (*nemeses*) and
@@ -34,14 +34,14 @@ def current_commit():
 
 def release_check(commit):
     """Yields the paragraphs on the steps of `make release-check`, and on the files that they have tested."""
-    folder = FOLDER.parent / "release-check" / commit
-    if not (folder / "steps.tsv").exists():
+    directory = DIR.parent / "release-check" / commit
+    if not (directory / "steps.tsv").exists():
         yield "Not run."
         return
-    steps = [line.split("\t") for line in (folder / "steps.tsv").read_text().splitlines()]
+    steps = [line.split("\t") for line in (directory / "steps.tsv").read_text().splitlines()]
     passed = sum(verdict == "passed" for _, verdict in steps)
     yield f"{passed} of {len(steps)} steps of `make release-check` have passed. These executables were tested:"
-    files = sorted(folder.glob("dist*/hydrascale"))
+    files = sorted(directory.glob("dist*/hydrascale"))
     yield sections.table(["step", "SHA-256"], [(file.parent.name, hashlib.sha256(file.read_bytes()).hexdigest()) for file in files])
     yield sections.table(["step", "result"], steps)
 
@@ -49,13 +49,13 @@ def release_check(commit):
 def record(command):
     """Runs a command, stores the figures that it writes, and returns its exit code."""
     commit = current_commit()
-    with tempfile.TemporaryDirectory() as folder:
-        child = subprocess.Popen(command, env={**os.environ, "HYDRASCALE_RESULTS": folder, "HYDRASCALE_COMMIT": commit})
+    with tempfile.TemporaryDirectory() as directory:
+        child = subprocess.Popen(command, env={**os.environ, "HYDRASCALE_RESULTS": directory, "HYDRASCALE_COMMIT": commit})
         # The terminal sends Ctrl-C to the command as well.
         signal.signal(signal.SIGINT, signal.SIG_IGN)
         signal.signal(signal.SIGTERM, lambda *_: child.terminate())
         code = child.wait()
-        for file in Path(folder).glob("*.json"):
+        for file in Path(directory).glob("*.json"):
             result = {"commit": commit, "date": str(date.today()), "figures": json.loads(file.read_text())}
             (RESULTS / file.name).write_text(json.dumps(result) + "\n")
     return code if code >= 0 else 128 - code
@@ -72,10 +72,10 @@ def generate():
         own = {name: step_figures for name, step_figures in figures.items() if name.startswith(prefixes)}
         parts += [f"## {title}", *(write(own) if own else ["Not run."])]
     parts += ["## Release check", *release_check(commit)]
-    (FOLDER / "REPORT.md").write_text("\n\n".join(parts) + "\n")
+    (DIR / "REPORT.md").write_text("\n\n".join(parts) + "\n")
     if "soak" in figures or "year" in figures:
-        (FOLDER / "soak.svg").write_text(plot.draw(figures.get("soak"), figures.get("year")))
-    print(f"the report is {FOLDER / 'REPORT.md'}")
+        (DIR / "soak.svg").write_text(plot.draw(figures.get("soak"), figures.get("year")))
+    print(f"the report is {DIR / 'REPORT.md'}")
 
 
 if __name__ == "__main__":

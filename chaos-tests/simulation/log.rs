@@ -99,7 +99,7 @@ pub(crate) fn shrink_and_save(name: &str, log: Vec<Entry>) -> String {
     let failure = replay(&short).err().unwrap_or(original);
     let text = file::write(&failure.to_string(), &short);
     let path = std::env::temp_dir().join(format!("hydrascale-{name}.log"));
-    std::fs::write(&path, &text).expect("the temporary folder is writable");
+    std::fs::write(&path, &text).expect("the temporary directory is writable");
     format!(
         "{name}: {length} commands shrank to {}:\n{text}To keep them as a test, move {} to \
          chaos-tests/simulation/log/regressions/.",

@@ -133,10 +133,10 @@ impl Series {
     /// Reads the reports of earlier runs of this commit, if `.ci/report` names the commit. Failed seeds
     /// run again, because a change of the simulation alone keeps that name.
     fn resume(&mut self) -> Option<()> {
-        let folder = PathBuf::from(setting("HYDRASCALE_TEST_CACHE")?).join("simulate");
+        let dir = PathBuf::from(setting("HYDRASCALE_TEST_CACHE")?).join("simulate");
         let name = format!("{}-{}", setting("HYDRASCALE_COMMIT")?, self.tier.name());
-        fs::create_dir_all(&folder).expect("the cache is writable");
-        let path = folder.join(name);
+        fs::create_dir_all(&dir).expect("the cache is writable");
+        let path = dir.join(name);
         let earlier = fs::read_to_string(&path).unwrap_or_default();
         let lines = earlier.lines().filter_map(|line| serde_json::from_str(line).ok());
         let reports = lines.map(|(time, report): (_, Report)| (report.seed, (time, report)));
@@ -288,8 +288,8 @@ pub(crate) fn workers() -> usize {
 
 /// Writes figures for the report, if `.ci/report` asks for them.
 pub(crate) fn write_results(name: &str, figures: &Value) {
-    if let Some(folder) = setting("HYDRASCALE_RESULTS") {
-        let path = PathBuf::from(folder).join(format!("{name}.json"));
+    if let Some(dir) = setting("HYDRASCALE_RESULTS") {
+        let path = PathBuf::from(dir).join(format!("{name}.json"));
         fs::write(path, figures.to_string()).expect("the results can be written");
     }
 }

@@ -1,6 +1,6 @@
 //! Faults injected into a cluster under test: processes are killed and paused, links cut and
-//! slowed, clocks changed, disks filled, files damaged, folders replaced by old copies, and replicas
-//! added and removed.
+//! slowed, clocks changed, disks filled, files damaged, directories replaced by old copies, and
+//! replicas added and removed.
 //!
 //! A [`Nemesis`] draws a [`Fault`], which is pure data; the [`Executor`] injects and removes it.
 

@@ -314,7 +314,7 @@ async fn difference(cluster: &mut Cluster) -> Option<String> {
         return Some(format!("{differ:#}"));
     }
     for replica in cluster.replicas() {
-        match panics(replica.folder()) {
+        match panics(replica.dir()) {
             Ok(None) => {}
             Ok(Some(line)) => return Some(format!("replica {}: {line}", replica.name())),
             Err(error) => {
@@ -328,9 +328,9 @@ async fn difference(cluster: &mut Cluster) -> Option<String> {
     None
 }
 
-/// Returns the first log line in a folder that reports a panic.
-fn panics(folder: &Path) -> Result<Option<String>> {
-    for entry in fs::read_dir(folder)? {
+/// Returns the first log line in a directory that reports a panic.
+fn panics(dir: &Path) -> Result<Option<String>> {
+    for entry in fs::read_dir(dir)? {
         let path = entry?.path();
         let is_log = path.file_stem().is_some_and(|stem| stem == "log");
         if !is_log {

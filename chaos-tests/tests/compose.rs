@@ -1,8 +1,8 @@
-//! The image replaces headscale's in a compose file that mounts the folders of headscale. After
-//! `down` and `up` the tailnet is the same, although only the mounted folders are kept.
+//! The image replaces headscale's in a compose file that mounts the directories of headscale. After
+//! `down` and `up` the tailnet is the same, although only the mounted directories are kept.
 //!
-//! Containers are simulated by a root folder in a mount namespace, with the entrypoint, the command
-//! names and the paths of `deploy/Containerfile`.
+//! Containers are simulated by a root directory in a mount namespace, with the entrypoint, the
+//! command names and the paths of `deploy/Containerfile`.
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -69,9 +69,9 @@ unix_socket: /var/run/headscale/headscale.sock
 unix_socket_permission: \"0770\"
 ";
 
-/// Shell script that runs a command in a container: `$1` is its root folder, `$2` the program, `$3`
-/// the folder of the volumes, `$4` creates the links of the image, and `$5` is the text of its
-/// entrypoint. All mounts end with the namespace of the container.
+/// Shell script that runs a command in a container: `$1` is its root directory, `$2` the program,
+/// `$3` the directory of the volumes, `$4` creates the links of the image, and `$5` is the text of
+/// its entrypoint. All mounts end with the namespace of the container.
 const RUN: &str = r#"
 set -e
 root=$1 program=$2 volumes=$3 links=$4 entrypoint=$5
@@ -138,13 +138,13 @@ async fn down_and_up(context: Context) -> Result<()> {
     ensure!(after == before, "{before:?} became {after:?}");
     second.down().await?;
 
-    // With a `cluster:` block, the first start writes to this folder as root.
+    // With a `cluster:` block, the first start writes to this directory as root.
     fs::rename(volumes.join("lib/hydrascale"), volumes.join("earlier"))?;
     let mut as_root = Container::up(&context, "as-root", &["serve"]).await?;
     as_root.check_process("headscale", 0)?;
     as_root.down().await?;
 
-    // The image of the previous version kept the state in that folder, as its own user.
+    // The image of the previous version kept the state in that directory, as its own user.
     let mut chown = Command::new("chown");
     chown.args(["-R", &USER.to_string()]).arg(&volumes);
     ensure!(chown.status().await?.success(), "chown failed");
@@ -161,7 +161,7 @@ struct Container {
 }
 
 impl Container {
-    /// Starts a container with an empty root folder and waits until it serves clients.
+    /// Starts a container with an empty root directory and waits until it serves clients.
     async fn up(context: &Context, name: &str, command: &[&str]) -> Result<Self> {
         let links: Vec<&str> = CONTAINERFILE
             .lines()
@@ -223,7 +223,7 @@ impl Container {
         Ok([key, users, address.to_string()])
     }
 
-    /// Stops the container. Its root folder is not used again.
+    /// Stops the container. Its root directory is not used again.
     async fn down(&mut self) -> Result<()> {
         let status = self.process.terminate(STEP_LIMIT).await?;
         ensure!(status.success(), "the container exited with {status}");

@@ -144,10 +144,10 @@ async fn run(context: Context, script: &str, tls: Tls) -> Result<()> {
         flow: None,
     };
     let main = Path::new(env!("CARGO_MANIFEST_DIR")).join("node/console/main.js");
-    let folder = context.scratch().join("browser");
-    let mut command = node_command(&format!("require({main:?});"), &folder)?;
+    let dir = context.scratch().join("browser");
+    let mut command = node_command(&format!("require({main:?});"), &dir)?;
     command.args([script, &tls.url()]).arg(Program::Chromium.path());
-    let mut process = Process::start(script, command, &folder.with_extension("log"))?;
+    let mut process = Process::start(script, command, &dir.with_extension("log"))?;
     let log = process.log().clone();
     // The script waits for a line before each request.
     let mut answer = Value::Null;

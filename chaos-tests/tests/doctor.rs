@@ -49,7 +49,7 @@ async fn faults(context: Context) -> Result<()> {
     idle_policy(own).await?;
     context.step("a part of the policy without an effect is named with its place");
 
-    let path = own.folder().join("config.yaml");
+    let path = own.dir().join("config.yaml");
     let sound = fs::read_to_string(&path)?;
     fs::write(&path, sound.replace("proxy_protocol:", "#"))?;
     own.signal(Signal::Hangup).await?;
@@ -76,7 +76,7 @@ async fn faults(context: Context) -> Result<()> {
 }
 
 async fn idle_policy(replica: &Replica) -> Result<()> {
-    let file = replica.folder().join("policy.json");
+    let file = replica.dir().join("policy.json");
     let set = async |attribute: &str| {
         let entry = format!(r#"{{"target": ["*"], "attr": ["{attribute}"]}}"#);
         fs::write(&file, format!(r#"{{"grants": [], "nodeAttrs": [{entry}]}}"#))?;
@@ -110,7 +110,7 @@ fn check(findings: &str, texts: &[&str]) -> Result<()> {
 pub(crate) async fn doctor(replica: &Replica, args: &[&str]) -> Result<(i32, String)> {
     let mut command = Command::new(Program::Server.path());
     command.args(["doctor", "--skip=configuration", "--output=json", "--config"]);
-    command.arg(replica.folder().join("config.yaml")).args(args);
+    command.arg(replica.dir().join("config.yaml")).args(args);
     let done = command.kill_on_drop(true).output().await?;
     let report: Value = serde_json::from_slice(&done.stdout)
         .with_context(|| String::from_utf8_lossy(&done.stderr).into_owned())?;

@@ -1,11 +1,11 @@
 //! Replicas whose host fails less cleanly than by a kill, at the default timing: a wrong clock, a
-//! folder that went back in time, distance, a lack of CPU time, an empty or full disk.
+//! directory that went back in time, distance, a lack of CPU time, an empty or full disk.
 //!
 //! Each scenario first checks what users would notice, and then what operators are told.
 
 pub(crate) mod checks;
+mod data_dir;
 pub(crate) mod disk;
-mod folder;
 mod follower_clock;
 mod latency;
 mod leader_clock;
@@ -23,7 +23,7 @@ const LONG_LIMIT: Duration = Duration::from_secs(900);
 pub(crate) fn group() -> Group {
     Group::new("faults").test(scenarios! {
             LIMIT, &[Program::Server];
-            "folder: an old copy of a running replica is refused at every start" => folder::old_copy,
+            "data directory: an old copy of a running replica is refused at every start" => data_dir::old_copy,
         })
         .ci(short_scenarios())
         .release(slow_scenarios())
@@ -45,8 +45,8 @@ fn short_scenarios() -> Vec<Scenario> {
     });
     all.extend(scenarios! {
         LIMIT, &[Program::Server];
-        "folder: a replica that differs from a majority halts and keeps its data" => folder::differs_from_majority,
-        "folder: two replicas that differ without a majority warn and go on" => folder::differs_without_majority,
+        "data directory: a replica that differs from a majority halts and keeps its data" => data_dir::differs_from_majority,
+        "data directory: two replicas that differ without a majority warn and go on" => data_dir::differs_without_majority,
         #[alone = "asserts that there is no election at the default timing"]
         "latency: three regions have no election and no failed write in 30 s" => latency::regions_short,
         #[alone = "counts elections while it limits the CPU time itself"]

@@ -124,7 +124,7 @@ async fn first_cluster(context: Context) -> Result<()> {
 
 /// Starts Pebble at the URL of Let's Encrypt, so that the guide's configuration needs no change.
 async fn start_lets_encrypt(context: &Context, hosts: &mut Hosts) -> Result<pebble::Pebble> {
-    let front = context.in_subfolder("authority")?;
+    let front = context.in_subdir("authority")?;
     certificate::make(front.scratch(), LETS_ENCRYPT)?;
     let both = certificate::both(front.scratch());
     let rules = format!(

@@ -78,7 +78,7 @@ async fn start_yielding(cluster: &mut Cluster, index: usize) -> Result<()> {
 }
 
 fn edit_config(replica: &Replica, from: &str, to: &str) -> Result<()> {
-    let path = replica.folder().join("config.yaml");
+    let path = replica.dir().join("config.yaml");
     let text = fs::read_to_string(&path)?;
     ensure!(text.contains(from), "the configuration has no {from:?}");
     Ok(fs::write(path, text.replace(from, to))?)

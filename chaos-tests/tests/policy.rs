@@ -111,7 +111,7 @@ async fn alternate(context: &Context, shut: &str) -> Result<()> {
 
 /// Sets a policy with the command line.
 async fn set(replica: &Replica, text: &str) -> Result<()> {
-    let file = replica.folder().join("policy.hujson");
+    let file = replica.dir().join("policy.hujson");
     std::fs::write(&file, text)?;
     let words = ["policy", "set", "--file", &file.to_string_lossy()];
     replica.command(&words).await.map(drop)

@@ -21,7 +21,7 @@ pub(crate) fn group() -> Group {
     Group::new("repair")
         .ci(scenarios! {
             LIMIT, &[Program::Server];
-            "a deleted store, a damaged log, a wiped folder and a dead host need no command" => day::short,
+            "a deleted store, a damaged log, a wiped directory and a dead host need no command" => day::short,
             "a single replica reports damage to its backup and its store, and then exits with 78" => single,
         })
         .release(scenarios! {
@@ -35,13 +35,13 @@ pub(crate) fn group() -> Group {
         })
 }
 
-/// Returns the largest file in `folder` whose name contains `part`.
-fn file_in(folder: &Path, part: &str) -> Result<PathBuf> {
-    let entries = fs::read_dir(folder)?.flatten();
+/// Returns the largest file in `dir` whose name contains `part`.
+fn file_in(dir: &Path, part: &str) -> Result<PathBuf> {
+    let entries = fs::read_dir(dir)?.flatten();
     let named = entries.filter(|entry| entry.file_name().to_string_lossy().contains(part));
     let largest = named
         .max_by_key(|entry| entry.metadata().map_or(0, |metadata| metadata.len()))
-        .with_context(|| format!("no {part} in {}", folder.display()))?;
+        .with_context(|| format!("no {part} in {}", dir.display()))?;
     Ok(largest.path())
 }
 
@@ -71,7 +71,7 @@ async fn single(context: Context) -> Result<()> {
         ..Options::default()
     };
     let mut cluster = Cluster::start_with(&context, 1, options).await?;
-    let backups = cluster.replica(0)?.folder().join("backups");
+    let backups = cluster.replica(0)?.dir().join("backups");
     let data = cluster.replica(0)?.data();
     let written = "hydrascale_backups_written_total";
     wait_metric(&cluster, 0, written, |count| count == 1.0).await?;

@@ -1,4 +1,4 @@
-//! A cluster is lost and recovered: from a backup into empty folders, and from one replica of
+//! A cluster is lost and recovered: from a backup into empty directories, and from one replica of
 //! three. No registration that was acknowledged before is lost, and clients continue without a new
 //! registration.
 
@@ -125,7 +125,7 @@ async fn restored(context: Context) -> Result<()> {
     let again = cluster.replica(0)?.command(&["backup", "restore", name]).await;
     let refused =
         format!("{:#}", again.err().context("a backup was restored over a running replica")?);
-    ensure!(refused.contains("choose an empty folder"), "{refused}");
+    ensure!(refused.contains("choose an empty directory"), "{refused}");
     cluster.check_alive()
 }
 
@@ -148,7 +148,7 @@ async fn recovered(context: Context) -> Result<()> {
         cluster.kill(index).await?;
     }
     let made = cluster.replica(0)?.command(&recover).await?;
-    let kept = made["kept"].as_str().context("the output names no folder with the old data")?;
+    let kept = made["kept"].as_str().context("the output names no directory with the old data")?;
     ensure!(
         std::path::Path::new(kept).join("identity.json").exists(),
         "{kept} does not contain the old data"

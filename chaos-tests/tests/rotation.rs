@@ -71,7 +71,7 @@ async fn drill(context: Context) -> Result<()> {
 async fn seal(context: &Context, cluster: &mut Cluster) -> Result<()> {
     let key = new_key(cluster).await?;
     for index in 0..cluster.size() {
-        let config = cluster.replica(index)?.folder().join("config.yaml");
+        let config = cluster.replica(index)?.dir().join("config.yaml");
         let text = std::fs::read_to_string(&config)?;
         let line = format!("  data_dir: data\n  sealing_key_file: {KEY_FILE}\n");
         std::fs::write(&config, text.replacen("  data_dir: data\n", &line, 1))?;
@@ -179,7 +179,7 @@ async fn new_key(cluster: &Cluster) -> Result<String> {
 }
 
 fn key_file(replica: &Replica) -> std::path::PathBuf {
-    replica.folder().join(KEY_FILE)
+    replica.dir().join(KEY_FILE)
 }
 
 /// Waits until every replica reports that all replicas have the key.

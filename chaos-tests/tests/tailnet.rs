@@ -195,7 +195,7 @@ async fn extra_records(context: Context) -> Result<()> {
         let hostname = format!("watcher-{}", replica.name());
         observers.push(Observer::start(&hostname, &[replica.client_address()], &auth_key).await?);
     }
-    let file = cluster.replica(0)?.folder().join("records.json");
+    let file = cluster.replica(0)?.dir().join("records.json");
     for address in ["100.64.0.9", "100.64.0.10"] {
         let record = json!({"name": "wiki.tn.example.org", "type": "A", "value": address});
         std::fs::write(&file, json!([record]).to_string())?;

@@ -136,8 +136,8 @@ fn release_scenarios() -> Vec<Scenario> {
     scenarios! {
         LIMIT, NEEDS;
         "ephemeral nodes are deleted after a logout and after a crash" => lifecycle::ephemeral,
-        "a copied state folder on the same replica is named until it stops" => duplicates::same_replica,
-        "a copied state folder on another replica is named until it stops" => duplicates::other_replica,
+        "a copied state directory on the same replica is named until it stops" => duplicates::same_replica,
+        "a copied state directory on another replica is named until it stops" => duplicates::other_replica,
         "a restart beside a stream that stays open is not taken for a copy" => duplicates::restart,
         "a client switches between two profiles" => lifecycle::profiles,
         "a locked tailnet recovers from lost keys" => lock::recovery,

@@ -45,13 +45,13 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Syncing the log takes more than 100 ms. Move the data folder to a faster disk.
+          summary: Syncing the log takes more than 100 ms. Move the data directory to a faster disk.
       - alert: HydrascaleDiskNearlyFull
         expr: hydrascale_disk_free_bytes < hydrascale_disk_size_bytes / 10 and hydrascale_disk_free_bytes < 2 * 1024 ^ 3
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: The disk of the data folder is nearly full, and the replica stops when it is. Free some space or enlarge it.
+          summary: The disk of the data directory is nearly full, and the replica stops when it is. Free some space or enlarge it.
       - alert: HydrascaleLongRoundTrip
         expr: hydrascale_round_trip_max_seconds > hydrascale_round_trip_limit_seconds
         for: 10m

@@ -1,4 +1,4 @@
-"""Builds the documentation as a site, and checks its links: build.py MDBOOK EXECUTABLE FOLDER
+"""Builds the documentation as a site, and checks its links: build.py MDBOOK EXECUTABLE DIR
 
 SUMMARY.md lists the pages. An entry is a Markdown file of the repository, one section of such a file (FILE#ANCHOR), or
 a page that reference.py generates. Every other file that a page links to is added, so that the site is complete
@@ -16,19 +16,19 @@ import reference
 from links import site_problems
 from pages import ROOT, links, resolve, section
 
-FOLDER = Path(__file__).resolve().parent
-SUMMARY = FOLDER / "SUMMARY.md"
+DIR = Path(__file__).resolve().parent
+SUMMARY = DIR / "SUMMARY.md"
 IMAGES = {".svg", ".png", ".jpg", ".webp"}
-# Folder of the pages that SUMMARY.md does not list. book.toml excludes it from the search.
+# Directory of the pages that SUMMARY.md does not list. book.toml excludes it from the search.
 LINKED = "design"
 
 
 class Book:
-    """Source folder for mdBook."""
+    """Source directory for mdBook."""
 
-    def __init__(self, folder, generated):
-        self.folder = folder
-        self.generated = {FOLDER / name: text for name, text in generated.items()}
+    def __init__(self, directory, generated):
+        self.directory = directory
+        self.generated = {DIR / name: text for name, text in generated.items()}
         # Path in the book of each file, by its path in the repository.
         self.paths = {}
         # Pages that are not yet written, as their file, their section and their path in the book.
@@ -57,7 +57,7 @@ class Book:
             self.queue.append((file, "", path))
             self.linked.append(f"  - [{name.removesuffix('/DESIGN.md')}]({path})\n")
         else:
-            # Browsers display .txt, and would download the other text files. Some hosts hide folders with a dot.
+            # Browsers display .txt, and would download the other text files. Some hosts hide directories with a dot.
             path = f"files/{name.removeprefix('.')}" + ("" if file.suffix in IMAGES else ".txt")
             self.write(path, file.read_bytes())
         self.paths[file] = path
@@ -72,8 +72,8 @@ class Book:
         return os.path.relpath(path, os.path.dirname(page) or ".") + (f"#{anchor}" if anchor else "")
 
     def write(self, path, content):
-        (self.folder / path).parent.mkdir(parents=True, exist_ok=True)
-        (self.folder / path).write_bytes(content)
+        (self.directory / path).parent.mkdir(parents=True, exist_ok=True)
+        (self.directory / path).write_bytes(content)
 
     def fill(self):
         summary = replace_links(SUMMARY.read_text(), self.add_listed)
@@ -100,15 +100,15 @@ def replace_links(text, replace):
 
 
 def main(mdbook, executable, output):
-    # mdBook empties the folder.
+    # mdBook empties the directory.
     if output.exists() and any(output.iterdir()) and not (output / "toc.html").exists():
-        sys.exit(f"{output} contains other files than a site: choose an empty folder")
+        sys.exit(f"{output} contains other files than a site: choose an empty directory")
     with tempfile.TemporaryDirectory() as work:
         work = Path(work)
         book = Book(work / "src", reference.generate(executable))
         book.fill()
         for name in ("book.toml", "site.css"):
-            shutil.copy(FOLDER / name, work)
+            shutil.copy(DIR / name, work)
         environment = {**os.environ, "MDBOOK_LOG": "warn"}
         if url := os.environ.get("REPOSITORY_URL"):
             environment["MDBOOK_OUTPUT__HTML__GIT_REPOSITORY_URL"] = url

@@ -48,7 +48,7 @@ cluster: {{data_dir: data, peer_listen_addr: "127.0.0.1:{peer}", peer_advertise_
 
 
 def generate(executable):
-    """Returns the text of each page by its file name. Links are relative to this folder."""
+    """Returns the text of each page by its file name. Links are relative to this directory."""
     (v1, v2), metrics = observe(executable)
     return {
         "configuration.md": configuration((ROOT / "deploy/config-example.yaml").read_text()),
@@ -65,26 +65,26 @@ def observe(executable):
         listeners = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(6)]
         names = ("client", "metrics", "dns", "stun", "peer", "ingress")
         ports = {name: listener.getsockname()[1] for name, listener in zip(names, listeners)}
-    with tempfile.TemporaryDirectory() as folder:
-        Path(folder, "config.yaml").write_text(CONFIG.format(**ports))
+    with tempfile.TemporaryDirectory() as directory:
+        Path(directory, "config.yaml").write_text(CONFIG.format(**ports))
         replica = [executable, "--config", "config.yaml"]
         ingress = [executable, "ingress", "--listen=127.0.0.1:0", "--tailscaled-socket=none.sock"]
         ingress.append(f"--metrics-listen=127.0.0.1:{ports['ingress']}")
-        subprocess.run([*replica, "cluster", "init"], cwd=folder, env={}, check=True, stdout=subprocess.DEVNULL)
-        with running([*replica, "serve"], folder) as get:
+        subprocess.run([*replica, "cluster", "init"], cwd=directory, env={}, check=True, stdout=subprocess.DEVNULL)
+        with running([*replica, "serve"], directory) as get:
             get(ports["client"], "/health/ready")
             openapi = [json.loads(get(ports["client"], f"/api/{version}/openapi.json")) for version in ("v1", "v2")]
             metrics = get(ports["metrics"], "/metrics")
-        with running(ingress, folder) as get:
+        with running(ingress, directory) as get:
             return openapi, metrics + get(ports["ingress"], "/metrics")
 
 
 @contextmanager
-def running(command, folder):
+def running(command, directory):
     """Runs a server, and yields a function that requests a path from it as soon as it answers."""
-    log = Path(folder, "log")
+    log = Path(directory, "log")
     with log.open("w") as output:
-        process = subprocess.Popen(command, cwd=folder, env={}, stdout=output, stderr=output)
+        process = subprocess.Popen(command, cwd=directory, env={}, stdout=output, stderr=output)
     direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
     def get(port, path):

@@ -147,7 +147,7 @@ pub struct MemberStatus {
     /// Milliseconds by which its clock is ahead of the clocks of an agreeing majority, or else of
     /// the cluster time; negative if it is behind. `None` while it is not reachable.
     pub clock_offset_ms: Option<i64>,
-    /// Free bytes on the disk of its data folder, at its last response.
+    /// Free bytes on the disk of its data directory, at its last response.
     pub disk_free_bytes: Option<u64>,
     /// Size of that disk in bytes.
     pub disk_size_bytes: Option<u64>,
@@ -165,13 +165,13 @@ pub struct MemberStatus {
     pub link_ms: Option<u64>,
     /// Replicas that respond, but that it cannot connect to or send large messages to.
     pub broken_links: Vec<ReplicaId>,
-    /// True if it is not reachable and its last start was refused, because its data folder went
+    /// True if it is not reachable and its last start was refused, because its data directory went
     /// back in time.
     pub went_back: bool,
 }
 
 impl MemberStatus {
-    /// Returns the space on the disk of its data folder.
+    /// Returns the space on the disk of its data directory.
     pub fn disk(&self) -> Option<FreeSpace> {
         Some(FreeSpace { available: self.disk_free_bytes?, total: self.disk_size_bytes? })
     }

@@ -1,12 +1,12 @@
 //! Tests of complete clusters in one process, with real TLS over loopback and real stores in
-//! temporary folders.
+//! temporary directories.
 
 mod backup;
 mod bootstrap;
 mod certificates;
 mod clocks;
+mod data_dirs;
 mod failures;
-mod folders;
 mod harness;
 mod identity;
 mod membership;

@@ -50,10 +50,10 @@ impl Default for RepairConfig {
 }
 
 /// Configuration of a replica. The identity is not part of it: `init_cluster` or `join_cluster`
-/// writes it to the data folder once.
+/// writes it to the data directory once.
 #[derive(Clone, Debug)]
 pub struct ReplicaConfig {
-    /// Folder of the identity, the certificates and the store. Only one process may use it at a
+    /// Directory of the identity, the certificates and the store. Only one process may use it at a
     /// time.
     pub data_dir: PathBuf,
     /// Human-readable name of the replica; unique in the cluster. Like the address, it may change

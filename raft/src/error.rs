@@ -7,7 +7,7 @@ use crate::{Cause, FreeSpace, InitError, LevelError, ReplicaId, UnsealError};
 /// Error of joining a cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum JoinError {
-    /// The data folder or the configuration is invalid.
+    /// The data directory or the configuration is invalid.
     #[error(transparent)]
     Local(#[from] InitError),
     /// The cluster rejected the request; a retry with the same token fails as well.
@@ -36,36 +36,36 @@ pub enum JoinError {
 /// Error of starting a replica.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The data folder was never initialised or joined.
+    /// The data directory was never initialised or joined.
     #[error(
-        "data folder {} belongs to no cluster; if this replica had data and lost it, run `cluster \
-         replace` on another replica and join with the token that it prints; otherwise create a \
-         cluster (`cluster init`) or join one (`cluster join`)",
+        "data directory {} belongs to no cluster; if this replica had data and lost it, run \
+         `cluster replace` on another replica and join with the token that it prints; otherwise \
+         create a cluster (`cluster init`) or join one (`cluster join`)",
         path.display()
     )]
     NoIdentity {
-        /// Path of the folder.
+        /// Path of the directory.
         path: PathBuf,
     },
-    /// A restore into the data folder was interrupted or is still running.
+    /// A restore into the data directory was interrupted or is still running.
     #[error(transparent)]
     HalfRestored(InitError),
-    /// The cluster removed the replica that the folder belongs to.
+    /// The cluster removed the replica that the directory belongs to.
     #[error(
-        "data folder {} belongs to replica {replica}, which was permanently removed from the \
-         cluster; delete the folder and join again with a new token as a new replica",
+        "data directory {} belongs to replica {replica}, which was permanently removed from the \
+         cluster; delete the directory and join again with a new token as a new replica",
         path.display()
     )]
     Removed {
-        /// Path of the folder.
+        /// Path of the directory.
         path: PathBuf,
-        /// Replica that the folder belonged to.
+        /// Replica that the directory belonged to.
         replica: ReplicaId,
     },
-    /// The identity file and the store do not match, or an earlier start has refused the folder.
-    #[error("data folder {} cannot be used: {reason}", path.display())]
-    ForeignFolder {
-        /// Path of the folder.
+    /// The identity file and the store do not match, or an earlier start has refused the directory.
+    #[error("data directory {} cannot be used: {reason}", path.display())]
+    ForeignDir {
+        /// Path of the directory.
         path: PathBuf,
         /// Values that do not match.
         reason: String,
@@ -81,23 +81,23 @@ pub enum StartError {
     /// The identity or the certificates cannot be read.
     #[error("cannot read the identity in {}", path.display())]
     Identity {
-        /// Path of the folder.
+        /// Path of the directory.
         path: PathBuf,
         /// Cause.
         #[source]
         source: Cause,
     },
-    /// A version with another format, or with a feature level that is too low, wrote the folder.
+    /// A version with another format, or with a feature level that is too low, wrote the directory.
     #[error(
-        "this version cannot read the data folder {}: {reason}. The folder is unchanged. Start the \
-         version that wrote it and run `backup create`, then run `backup restore` with this \
-         version and an empty data folder",
+        "this version cannot read the data directory {}: {reason}. The directory is unchanged. \
+         Start the version that wrote it and run `backup create`, then run `backup restore` with \
+         this version and an empty data directory",
         path.display()
     )]
     OtherVersion {
-        /// Path of the folder.
+        /// Path of the directory.
         path: PathBuf,
-        /// Format or feature level of the folder.
+        /// Format or feature level of the directory.
         reason: String,
     },
     /// The store cannot be opened.
@@ -107,7 +107,7 @@ pub enum StartError {
         path.display()
     )]
     Storage {
-        /// Path of the folder.
+        /// Path of the directory.
         path: PathBuf,
         /// Cause.
         #[source]
@@ -115,17 +115,18 @@ pub enum StartError {
     },
     /// Another process has the store open.
     #[error(
-        "another process uses the data folder {}; stop it, or give this replica a folder of its own",
+        "another process uses the data directory {}; stop it, or give this replica a directory of \
+         its own",
         path.display()
     )]
     InUse {
-        /// Path of the folder.
+        /// Path of the directory.
         path: PathBuf,
     },
-    /// The disk of the data folder is full.
+    /// The disk of the data directory is full.
     #[error("the disk of {} is full ({space}); free some space or enlarge it", path.display())]
     DiskFull {
-        /// Path of the folder.
+        /// Path of the directory.
         path: PathBuf,
         /// Space on the disk.
         space: FreeSpace,
@@ -137,7 +138,7 @@ pub enum StartError {
         path.display()
     )]
     Damaged {
-        /// Path of the folder.
+        /// Path of the directory.
         path: PathBuf,
         /// Damage that was found.
         #[source]
@@ -152,12 +153,12 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// Returns true if every restart fails the same way until an operator acts. False for a folder
-    /// that a command may be filling at this moment.
+    /// Returns true if every restart fails the same way until an operator acts. False for a
+    /// directory that a command may be filling at this moment.
     pub fn needs_operator(&self) -> bool {
         match self {
             Self::Removed { .. }
-            | Self::ForeignFolder { .. }
+            | Self::ForeignDir { .. }
             | Self::Damaged { .. }
             | Self::OtherVersion { .. }
             | Self::Level(_) => true,
@@ -312,10 +313,10 @@ pub enum Fatal {
         /// Error that the core reported.
         reason: String,
     },
-    /// The cluster permanently removed this replica; its data folder cannot be used any more.
+    /// The cluster permanently removed this replica; its data directory cannot be used any more.
     #[error(
-        "the cluster permanently removed this replica; to add it again, delete its data folder and \
-         join with a new token as a new replica"
+        "the cluster permanently removed this replica; to add it again, delete its data directory \
+         and join with a new token as a new replica"
     )]
     Removed,
     /// The store is damaged, and the replica has a new id, which its next start uses.
@@ -330,7 +331,7 @@ pub enum Fatal {
     /// The cluster has a feature level that this replica does not support.
     #[error(transparent)]
     Level(LevelError),
-    /// The data folder lacks writes that another replica has seen it make.
+    /// The data directory lacks writes that another replica has seen it make.
     #[error(
         "the data folder of replica {replica} went back in time: it is an older copy, such as a \
          restored snapshot of a disk or a virtual machine, or another process uses a copy of it. \
@@ -339,7 +340,7 @@ pub enum Fatal {
          prints"
     )]
     WentBack {
-        /// Replica that the folder belongs to.
+        /// Replica that the directory belongs to.
         replica: ReplicaId,
     },
 }

@@ -57,39 +57,40 @@ impl fmt::Debug for Replica {
 }
 
 impl Replica {
-    /// Initialises a new cluster in an empty data folder, with this replica as its only voter, id
+    /// Initialises a new cluster in an empty data directory, with this replica as its only voter,
+    /// id
     /// 1. Opens no listener and starts no task. Returns the cluster's id.
     ///
     /// # Errors
-    /// The folder is in use or cannot be written. A folder that is in use is not changed. The next
-    /// `init` or join continues or removes an interrupted attempt.
+    /// The directory is in use or cannot be written. A directory that is in use is not changed. The
+    /// next `init` or join continues or removes an interrupted attempt.
     pub fn init_cluster(config: &ReplicaConfig) -> Result<String, InitError> {
         init_cluster(config, 0)
     }
 
-    /// Returns true if the data folder belongs to a replica, created by [`Self::init_cluster`] or
-    /// [`Self::join_cluster`].
+    /// Returns true if the data directory belongs to a replica, created by [`Self::init_cluster`]
+    /// or [`Self::join_cluster`].
     ///
     /// # Errors
-    /// The folder contains an identity that cannot be read.
+    /// The directory contains an identity that cannot be read.
     pub fn is_initialised(data_dir: &Path) -> Result<bool, StartError> {
         Ok(Self::cluster_of(data_dir)?.is_some())
     }
 
-    /// Returns the id of the cluster that the data folder belongs to, if any.
+    /// Returns the id of the cluster that the data directory belongs to, if any.
     ///
     /// # Errors
-    /// The folder contains an identity that cannot be read.
+    /// The directory contains an identity that cannot be read.
     pub fn cluster_of(data_dir: &Path) -> Result<Option<String>, StartError> {
         open::cluster_of(data_dir)
     }
 
     /// Joins a cluster with a join token: requests an id and a certificate from the cluster and
-    /// stores both in the empty data folder. The private key never leaves the folder. After a
+    /// stores both in the empty data directory. The private key never leaves the directory. After a
     /// failure, another call with the same token continues the join. Returns the replica's id.
     ///
     /// # Errors
-    /// The folder is in use, the cluster rejects the token, or no replica responds.
+    /// The directory is in use, the cluster rejects the token, or no replica responds.
     pub async fn join_cluster(
         config: &ReplicaConfig,
         token: &JoinToken,
@@ -123,13 +124,13 @@ impl Replica {
         self.inner.core.records.load().repairs().map(Repair::of).collect()
     }
 
-    /// Forms a cluster with other replicas that have empty data folders, as configured in
+    /// Forms a cluster with other replicas that have empty data directories, as configured in
     /// [`ReplicaConfig::bootstrap`], or joins the cluster that they have formed. `listener` is the
     /// one to pass to [`Self::start`] afterwards. Waits for the other replicas without a time
     /// limit.
     ///
     /// # Errors
-    /// The folder is in use, or the existing cluster rejects this replica.
+    /// The directory is in use, or the existing cluster rejects this replica.
     ///
     /// # Cancel safety
     /// Another call continues where this one stopped.
@@ -150,7 +151,7 @@ impl Replica {
     /// starts consensus.
     ///
     /// # Errors
-    /// The folder belongs to no cluster or to another one, or the store cannot be opened.
+    /// The directory belongs to no cluster or to another one, or the store cannot be opened.
     pub async fn start(
         config: ReplicaConfig,
         listener: TcpListener,
@@ -251,9 +252,9 @@ impl Replica {
         self.inner.core.not_admitted.load_full()
     }
 
-    /// Stores that the data folder went back in time, which the application's state has shown, and
-    /// makes [`Self::fatal`] resolve. Blocks for one sync of the disk.
-    pub fn refuse_folder(&self) {
+    /// Stores that the data directory went back in time, which the application's state has shown,
+    /// and makes [`Self::fatal`] resolve. Blocks for one sync of the disk.
+    pub fn refuse_dir(&self) {
         self.inner.core.pool.incarnations().refuse_own();
     }
 

@@ -35,7 +35,7 @@ pub(crate) enum Kind {
 impl Kind {
     pub(crate) const BOTH: [Self; 2] = [Self::Rocks, Self::Sim];
 
-    /// Opens a new engine; RocksDB in a subfolder of `dir`.
+    /// Opens a new engine; RocksDB in a subdirectory of `dir`.
     pub(crate) fn open(self, dir: &Path) -> Arc<dyn Engine> {
         match self {
             Self::Rocks => Arc::new(RocksEngine::open(&dir.join("db")).unwrap()),

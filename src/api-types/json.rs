@@ -308,7 +308,8 @@ pub struct NodeJson {
     pub available_routes: Vec<String>,
     /// Routes that the node serves; none while it is offline or expired.
     pub subnet_routes: Vec<String>,
-    /// True if several clients run with the keys of this node, as after a copy of its state folder.
+    /// True if several clients run with the keys of this node, as after a copy of its state
+    /// directory.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub multiple_connections: bool,
     pub tags: Vec<String>,

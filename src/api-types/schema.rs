@@ -120,7 +120,7 @@ struct Member {
     state_differs: bool,
     /// True if it has stopped serving, because its state differs from the state of a majority.
     halted: bool,
-    /// True if its last start was refused, because its data folder went back in time.
+    /// True if its last start was refused, because its data directory went back in time.
     went_back: bool,
 }
 

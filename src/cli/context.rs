@@ -36,7 +36,7 @@ impl<'a, 'b> Context<'a, 'b> {
         Self { environment, global, out, form, client: None }
     }
 
-    /// Loads the whole configuration, for commands that work on a replica's data folder.
+    /// Loads the whole configuration, for commands that work on a replica's data directory.
     pub fn config(&mut self) -> anyhow::Result<Config> {
         let config = Config::load(self.environment, self.global.config.as_deref())?;
         for notice in &config.notices {
@@ -57,7 +57,7 @@ impl<'a, 'b> Context<'a, 'b> {
         }
     }
 
-    /// Returns the data folder of this host's replica; `None` if the configuration is not a
+    /// Returns the data directory of this host's replica; `None` if the configuration is not a
     /// replica's.
     pub(super) fn data_dir(&self) -> Option<PathBuf> {
         let config = Config::load(self.environment, self.global.config.as_deref()).ok()?;

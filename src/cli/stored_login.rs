@@ -1,4 +1,4 @@
-//! Result of `hydrascale login`, in a file of the user's configuration folder.
+//! Result of `hydrascale login`, in a file of the user's configuration directory.
 
 use std::fs::{self, DirBuilder};
 use std::io::ErrorKind;
@@ -23,17 +23,19 @@ pub(super) struct StoredLogin {
 
 impl StoredLogin {
     pub(super) fn path(environment: &Environment) -> anyhow::Result<PathBuf> {
-        let folder = |name: &str| environment.variable(name).map(PathBuf::from);
-        // Only its user can read this folder of Windows, and it is not copied to other computers.
-        let windows = folder("LOCALAPPDATA").filter(|_| cfg!(windows));
-        let folder = folder("XDG_CONFIG_HOME")
+        let dir = |name: &str| environment.variable(name).map(PathBuf::from);
+        // Only its user can read this directory of Windows, and it is not copied to other
+        // computers.
+        let windows = dir("LOCALAPPDATA").filter(|_| cfg!(windows));
+        let dir = dir("XDG_CONFIG_HOME")
             .or(windows)
-            .or_else(|| Some(folder("HOME")?.join(".config")))
-            .context("there is no folder for the login: set HOME")?;
-        Ok(folder.join("hydrascale/login.json"))
+            .or_else(|| Some(dir("HOME")?.join(".config")))
+            .context("there is no directory for the login: set HOME")?;
+        Ok(dir.join("hydrascale/login.json"))
     }
 
-    /// Reads the login. A service account may have no home folder, or the folder of another user.
+    /// Reads the login. A service account may have no home directory, or the directory of another
+    /// user.
     pub(super) fn load(environment: &Environment) -> anyhow::Result<Option<Self>> {
         let Some(path) = Self::path(environment).ok().filter(|path| path.exists()) else {
             return Ok(None);
@@ -45,12 +47,12 @@ impl StoredLogin {
 
     /// Replaces the file atomically with one of mode 0600.
     pub(super) fn save(&self, path: &Path) -> std::io::Result<()> {
-        let folder = path.parent().ok_or(ErrorKind::InvalidInput)?;
+        let dir = path.parent().ok_or(ErrorKind::InvalidInput)?;
         let mut builder = DirBuilder::new();
         #[cfg(unix)]
         std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-        builder.recursive(true).create(folder)?;
-        let file = tempfile::NamedTempFile::new_in(folder)?;
+        builder.recursive(true).create(dir)?;
+        let file = tempfile::NamedTempFile::new_in(dir)?;
         serde_json::to_writer(&file, self)?;
         file.persist(path)?;
         Ok(())

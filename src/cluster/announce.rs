@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_old_copy_of_a_data_folder_stops_the_replica_and_says_why() {
+    async fn an_old_copy_of_a_data_directory_stops_the_replica_and_says_why() {
         let (cluster, _log) = Tailnet::builder().start().await;
         cluster.ok(up(7)).await;
         let mut tasks = JoinSet::new();

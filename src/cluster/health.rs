@@ -8,8 +8,7 @@ const CLOCK_OFFSET_WARNING_MS: u64 = 2000;
 
 /// Returns the warnings, the most urgent first.
 pub(super) fn warnings(status: &Status) -> Vec<Finding> {
-    let checks =
-        [state, fault, link, folder, conflict, clock, round_trip, slow_link, slow_disk, disk];
+    let checks = [state, fault, link, dir, conflict, clock, round_trip, slow_link, slow_disk, disk];
     let of_members = checks.into_iter().flat_map(|check| {
         let members = status.members.iter();
         members.filter_map(move |member| check(status, member))
@@ -102,11 +101,11 @@ fn slow_disk(status: &Status, member: &MemberStatus) -> Option<Finding> {
     Some(Finding::of_replicas(FindingCode::DiskSlow, &[*id], problem))
 }
 
-fn folder(_: &Status, member: &MemberStatus) -> Option<Finding> {
+fn dir(_: &Status, member: &MemberStatus) -> Option<Finding> {
     let MemberStatus { id, name, .. } = member;
     member.went_back.then(|| {
         let problem = format!(
-            "the data folder of replica {id} ({name}) went back in time, so it cannot start \
+            "the data directory of replica {id} ({name}) went back in time, so it cannot start \
              again"
         );
         let remedy = format!("run `cluster replace {id}`");

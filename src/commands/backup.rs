@@ -46,8 +46,8 @@ pub(super) struct CreateArgs {
 pub(super) struct RestoreArgs {
     /// Backup file, or - for standard input
     file: PathBuf,
-    /// Data folder of the new replica, which must be empty [default: cluster.data_dir]
-    #[arg(long, value_name = "FOLDER")]
+    /// Data directory of the new replica, which must be empty [default: cluster.data_dir]
+    #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     #[command(flatten)]
     drill: DrillArgs,
@@ -126,11 +126,11 @@ async fn print(
 
 async fn restore(args: RestoreArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let mut config = context.config()?;
-    if let Some(folder) = args.data_dir {
-        config.cluster.data_dir = folder;
+    if let Some(dir) = args.data_dir {
+        config.cluster.data_dir = dir;
     }
     check_data_owner(&config.cluster.data_dir)?;
-    let folder = config.cluster.data_dir.display().to_string();
+    let dir = config.cluster.data_dir.display().to_string();
     let machine = Arc::new(Machine::new());
     let raft = raft_config(&config.cluster)?;
     let filled = Arc::clone(&machine);
@@ -139,7 +139,8 @@ async fn restore(args: RestoreArgs, context: &mut Context<'_, '_>) -> anyhow::Re
         let (key, input) = sealing_key(input)?;
         check_sealing_key(key, &raft.keyring.keys(), "restore")?;
         let (backup, input) = header(input)?;
-        // A folder that is in use has its own error. One with an interrupted restore is not in use.
+        // A directory that is in use has its own error. One with an interrupted restore is not in
+        // use.
         if !Replica::is_initialised(&raft.data_dir).unwrap_or(false) {
             runtime.block_on(args.drill.check(&config, backup.addrs))?;
         }
@@ -150,8 +151,8 @@ async fn restore(args: RestoreArgs, context: &mut Context<'_, '_>) -> anyhow::Re
         .with_context(|| shown(&args.file))?;
     let contents = Contents::new(restored.backup, &machine.tailnets());
     let sentence = format!(
-        "Created cluster {} as replica {} in {folder}, with {}: start it with `serve`, then join \
-         the other replicas with empty data folders; do not restore the backup on them",
+        "Created cluster {} as replica {} in {dir}, with {}: start it with `serve`, then join \
+         the other replicas with empty data directories; do not restore the backup on them",
         restored.cluster_id,
         restored.replica,
         summary(&contents),
@@ -160,7 +161,7 @@ async fn restore(args: RestoreArgs, context: &mut Context<'_, '_>) -> anyhow::Re
     let members = [
         ("clusterId", restored.cluster_id.as_str()),
         ("replicaId", replica_id.as_str()),
-        ("dataDir", folder.as_str()),
+        ("dataDir", dir.as_str()),
     ];
     let mut value = Value::object(&members);
     if let Value::Map(members) = &mut value {
@@ -188,7 +189,7 @@ fn open<T>(path: &Path, read: impl FnOnce(&mut dyn Read) -> T) -> anyhow::Result
     }
     let file = File::open(path).with_context(|| format!("{} cannot be read", path.display()))?;
     if file.metadata()?.is_dir() {
-        bail!("{} is a folder; give the path of a backup file", path.display());
+        bail!("{} is a directory; give the path of a backup file", path.display());
     }
     Ok(read(&mut BufReader::new(file)))
 }

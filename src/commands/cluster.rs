@@ -1,4 +1,4 @@
-//! The `cluster` commands that work on the data folder of a stopped replica.
+//! The `cluster` commands that work on the data directory of a stopped replica.
 
 mod recover;
 
@@ -72,7 +72,7 @@ async fn init(args: InitArgs, context: &mut Context<'_, '_>) -> anyhow::Result<(
         context.out.note(&format!("warning: {warning}"));
     }
     check_providers(&config).await?;
-    // A folder that is in use has its own error.
+    // A directory that is in use has its own error.
     if matches!(Replica::is_initialised(&config.cluster.data_dir), Ok(false)) {
         args.drill.check(&config, Vec::new()).await?;
     }
@@ -115,11 +115,10 @@ fn print_created(
     replica_id: &str,
     verb: &str,
 ) -> anyhow::Result<()> {
-    let folder = config.data_dir.display().to_string();
+    let dir = config.data_dir.display().to_string();
     let sentence = format!(
-        "{verb} cluster {cluster_id} as replica {replica_id}, in {folder}: start it with `serve`"
+        "{verb} cluster {cluster_id} as replica {replica_id}, in {dir}: start it with `serve`"
     );
-    let members =
-        [("clusterId", cluster_id), ("replicaId", replica_id), ("dataDir", folder.as_str())];
+    let members = [("clusterId", cluster_id), ("replicaId", replica_id), ("dataDir", dir.as_str())];
     context.out.result(&sentence, &Value::object(&members))
 }

@@ -1,4 +1,4 @@
-//! Check that the replica can read the data folder after a command has written to it.
+//! Check that the replica can read the data directory after a command has written to it.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -6,19 +6,20 @@ use std::path::Path;
 use anyhow::ensure;
 use rustix::process::geteuid;
 
-/// Returns an error if the program runs as root and `folder` belongs to another user. The files of
+/// Returns an error if the program runs as root and `dir` belongs to another user. The files of
 /// a replica are readable by their owner only.
-pub(super) fn check_data_owner(folder: &Path) -> anyhow::Result<()> {
-    // The command creates a missing folder, and reports one that it cannot read.
-    let Ok(about) = folder.metadata() else {
+pub(super) fn check_data_owner(dir: &Path) -> anyhow::Result<()> {
+    // The command creates a missing directory, and reports one that it cannot read.
+    let Ok(about) = dir.metadata() else {
         return Ok(());
     };
     let owner = about.uid();
     ensure!(
         owner == 0 || !geteuid().is_root(),
-        "the data folder {} belongs to the user with id {owner}, who could not read files that root \
-         writes there; run this command as that user, such as with `runuser -u hydrascale --`",
-        folder.display()
+        "the data directory {} belongs to the user with id {owner}, who could not read files that \
+         root writes there; run this command as that user, such as with \
+         `runuser -u hydrascale --`",
+        dir.display()
     );
     Ok(())
 }

@@ -1,10 +1,10 @@
 //! The commands of the executable that need parts of the server.
 //!
-//! `cluster init`, `cluster join`, `cluster recover` and `backup restore` work on the data folder
-//! of a stopped replica. Commands that only call the API are in [`hydrascale_cli`]. All output goes
-//! through [`Output`]. The exit code is 0 on success, 78 for a replica that stopped and that no
-//! restart helps, 141 if standard output was closed, 2 if `doctor` finds only warnings, and 1
-//! for every other error.
+//! `cluster init`, `cluster join`, `cluster recover` and `backup restore` work on the data
+//! directory of a stopped replica. Commands that only call the API are in [`hydrascale_cli`]. All
+//! output goes through [`Output`]. The exit code is 0 on success, 78 for a replica that stopped and
+//! that no restart helps, 141 if standard output was closed, 2 if `doctor` finds only warnings, and
+//! 1 for every other error.
 
 mod args;
 mod backup;
@@ -28,7 +28,7 @@ use std::path::Path;
 
 use hydrascale_cli::Output;
 use hydrascale_cli::program::{self, Invocation, block_on};
-use hydrascale_config::{Config, Environment, FolderContent};
+use hydrascale_config::{Config, DirContent, Environment};
 use hydrascale_demo::DemoArgs;
 use hydrascale_doctor::Found;
 use hydrascale_ingress::IngressArgs;
@@ -59,7 +59,7 @@ pub fn run(
     hooks: &Hooks,
     out: &mut Output<'_>,
 ) -> u8 {
-    let environment = environment.clone().with_folders(folder_content);
+    let environment = environment.clone().with_dirs(dir_content);
     let result = program::run(argv, &environment, out, |command, invocation| {
         execute(command, invocation, hooks)
     });
@@ -81,11 +81,11 @@ fn exit_code(error: &anyhow::Error) -> u8 {
     }
 }
 
-fn folder_content(folder: &Path) -> FolderContent {
-    match Replica::is_initialised(folder) {
-        Ok(true) => FolderContent::Replica,
-        Ok(false) => FolderContent::Nothing,
-        Err(_) => FolderContent::Unreadable,
+fn dir_content(dir: &Path) -> DirContent {
+    match Replica::is_initialised(dir) {
+        Ok(true) => DirContent::Replica,
+        Ok(false) => DirContent::Nothing,
+        Err(_) => DirContent::Unreadable,
     }
 }
 

@@ -23,8 +23,8 @@ pub(super) enum GenerateCommand {
     },
     /// Write a man page for each command
     Man {
-        /// Folder for the pages, such as /usr/local/share/man/man1; it is created if necessary
-        #[arg(short, long, value_name = "FOLDER")]
+        /// Directory for the pages, such as /usr/local/share/man/man1; it is created if necessary
+        #[arg(short, long, value_name = "DIR")]
         dir: PathBuf,
     },
 }

@@ -49,8 +49,8 @@ pub(super) struct ExportArgs {
     /// Write the JSON to this new file [default: standard output]
     #[arg(short, long, value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Write a database, Noise key and policy for headscale 0.29 into this new folder
-    #[arg(long, value_name = "FOLDER")]
+    /// Write a database, Noise key and policy for headscale 0.29 into this new directory
+    #[arg(long, value_name = "DIR")]
     headscale: Option<PathBuf>,
 }
 
@@ -176,10 +176,9 @@ pub(super) async fn export(args: ExportArgs, context: &mut Context<'_, '_>) -> a
     let json = serde_json::to_string_pretty(&value)? + "\n";
     let mut omitted = document.omitted.clone();
     let failed = |path: &PathBuf| format!("cannot write {}", path.display());
-    if let Some(folder) = &args.headscale {
+    if let Some(dir) = &args.headscale {
         omitted.extend(
-            hydrascale_migration::write_headscale(&document, folder)
-                .with_context(|| failed(folder))?,
+            hydrascale_migration::write_headscale(&document, dir).with_context(|| failed(dir))?,
         );
     }
     if let Some(path) = &args.file {

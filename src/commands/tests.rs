@@ -245,8 +245,8 @@ fn a_wrong_id_gets_an_error_that_says_what_to_write() {
 
 #[test]
 fn an_administrator_tags_a_node_as_the_policy_allows() {
-    let folder = tempfile::tempdir().unwrap();
-    let socket = folder.path().join("replica.sock");
+    let dir = tempfile::tempdir().unwrap();
+    let socket = dir.path().join("replica.sock");
     let server = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
     server.block_on(async {
         let mut world = TestTailnet::new().await;
@@ -270,8 +270,8 @@ fn an_administrator_tags_a_node_as_the_policy_allows() {
 
 #[test]
 fn serve_and_configtest_read_the_same_configuration() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("config.yaml");
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("config.yaml");
     std::fs::write(&path, "server_url: nonsense\ncluster: {datadir: x}\n").unwrap();
     let file = path.to_str().unwrap();
     let (code, _, tested) = call(&environment(&[]), &format!("h configtest -c {file}"), "");
@@ -334,8 +334,8 @@ fn configtest_says_what_port_80_must_do_for_clients_that_use_tls() {
 
 #[test]
 fn configtest_names_unusable_files_and_costly_keys_of_a_replica_with_data() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut variables = replica_variables(folder.path().to_str().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let mut variables = replica_variables(dir.path().to_str().unwrap());
     assert_eq!(call(&environment(&variables), "h cluster init", "").0, 0);
     variables.extend([
         ("HYDRASCALE_DNS_EXTRA_RECORDS_PATH", "/dev/null"),
@@ -351,10 +351,10 @@ fn configtest_names_unusable_files_and_costly_keys_of_a_replica_with_data() {
 
 #[test]
 fn configtest_fails_for_each_file_that_prevents_the_start() {
-    let folder = tempfile::tempdir().unwrap();
-    let damaged = folder.path().join("damaged");
+    let dir = tempfile::tempdir().unwrap();
+    let damaged = dir.path().join("damaged");
     std::fs::write(&damaged, "{").unwrap();
-    let data = folder.path().join("data");
+    let data = dir.path().join("data");
     for name in [
         "HYDRASCALE_POLICY_PATH",
         "HYDRASCALE_NOISE_PRIVATE_KEY_PATH",
@@ -372,13 +372,13 @@ fn configtest_fails_for_each_file_that_prevents_the_start() {
 
 #[test]
 fn config_migrate_prints_the_file_or_replaces_it_and_keeps_the_old_one() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("config.yaml");
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("config.yaml");
     let old = "server_url: http://127.0.0.1\nip_prefixes: [100.64.0.0/10]\n";
     std::fs::write(&path, old).unwrap();
     let run =
         |words: &str| call(&environment(&[]), &format!("h -c {} {words}", path.display()), "");
-    let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
+    let read = |name: &str| std::fs::read_to_string(dir.path().join(name)).unwrap();
     let (code, printed, changes) = run("config migrate");
     assert_eq!((code, read("config.yaml")), (0, old.to_owned()), "{changes}");
     assert_eq!(run("config migrate --in-place").0, 0);
@@ -389,9 +389,9 @@ fn config_migrate_prints_the_file_or_replaces_it_and_keeps_the_old_one() {
 }
 
 #[test]
-fn a_cluster_is_made_once_and_only_in_an_empty_folder() {
-    let folder = tempfile::tempdir().unwrap();
-    let data = folder.path().join("data");
+fn a_cluster_is_made_once_and_only_in_an_empty_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("data");
     let environment = environment(&replica_variables(data.to_str().unwrap()));
     let (code, out, err) = call(&environment, "h cluster init -o json-line", "");
     assert_eq!(code, 0, "{err}");

@@ -67,7 +67,7 @@ impl AcmeConfig {
         if cache_dir.is_some() {
             reader.notice(format!(
                 "{CACHE_DIR}: no effect: account and certificate are in the replicated state, and \
-                 the files in this folder are not imported"
+                 the files in this directory are not imported"
             ));
         }
         if !server_url.is_https() || server_url.host() != settings.hostname {

@@ -30,7 +30,7 @@ impl BackupConfig {
         let keep = reader.integer("backup.keep", 1, KEEP_MAX);
         let Some(directory) = directory else {
             if interval.is_some() || keep.is_some() {
-                reader.fail_key("backup.directory", "must be set to a folder for backups");
+                reader.fail_key("backup.directory", "must be set to a directory for backups");
             }
             return None;
         };

@@ -1,4 +1,4 @@
-//! The `cluster:` block: data folder, name, peer address and Raft settings of this replica.
+//! The `cluster:` block: data directory, name, peer address and Raft settings of this replica.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::ops::RangeInclusive;
@@ -9,7 +9,7 @@ use hydrascale_machine::FEATURE_LEVELS;
 
 use super::address::{HostPort, parse_listen_addr};
 use super::bootstrap::BootstrapConfig;
-use super::data_folder;
+use super::data_dir;
 use super::reader::Reader;
 use super::sealing::SealingKeySource;
 
@@ -42,8 +42,8 @@ const PAUSES: RangeInclusive<Duration> =
 /// The `cluster:` block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterConfig {
-    /// Folder of all persistent data of this replica (`data_dir`); default: beside headscale's files
-    /// if there is no `cluster:` block, else `/var/lib/hydrascale`.
+    /// Directory of all persistent data of this replica (`data_dir`); default: beside headscale's
+    /// files if there is no `cluster:` block, else `/var/lib/hydrascale`.
     pub data_dir: PathBuf,
     /// Name shown to operators, and default of the region's code and name (`replica_name`);
     /// default: the hostname.
@@ -92,7 +92,7 @@ pub struct ClusterConfig {
     /// True if clients are told to dial the replicas' public addresses instead of the host of
     /// `server_url` (`dial_plan`). They then bypass a load balancer.
     pub dial_plan: bool,
-    /// True if there is a `cluster:` block. Without one, an empty data folder becomes a new
+    /// True if there is a `cluster:` block. Without one, an empty data directory becomes a new
     /// single-replica cluster, as users of headscale expect; with one, it must be initialized or
     /// joined.
     pub explicit: bool,
@@ -111,7 +111,7 @@ pub struct ClusterConfig {
 }
 
 impl ClusterConfig {
-    /// Reads the block. `headscale_file` is a file in headscale's data folder.
+    /// Reads the block. `headscale_file` is a file in headscale's data directory.
     pub(super) fn read(reader: &mut Reader<'_>, headscale_file: Option<&Path>) -> Self {
         let peers = reader.parse_list("cluster.peers", HostPort::parse);
         let bootstrap = BootstrapConfig::read(reader, &peers);
@@ -128,7 +128,7 @@ impl ClusterConfig {
             .unwrap_or_else(|| default_listen(standalone));
         let replica_name = reader.parse("cluster.replica_name", parse_name);
         Self {
-            data_dir: data_folder::read(reader, headscale_file, explicit),
+            data_dir: data_dir::read(reader, headscale_file, explicit),
             replica_name: replica_name.unwrap_or_else(|| host_name.clone()),
             peer_listen,
             peer_advertise: reader

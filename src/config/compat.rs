@@ -48,8 +48,8 @@ const IGNORED: [(&str, &[&str], &str); 3] = [
     (
         "database",
         DATABASE_KEYS,
-        "only a new cluster imports headscale's database; its path also selects the default data folder, so \
-         set cluster.data_dir before you remove or change it",
+        "only a new cluster imports headscale's database; its path also selects the default data \
+         directory, so set cluster.data_dir before you remove or change it",
     ),
     ("tuning", TUNING_KEYS, "changes are sent at once and batched by load, without settings"),
     (

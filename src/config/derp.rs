@@ -52,7 +52,7 @@ pub struct DerpConfig {
     /// Name of the region (`derp.server.region_name`); empty = derived from the replica's name.
     pub region_name: String,
     /// File with the relay's Curve25519 key (`derp.server.private_key_path`); absent = in the data
-    /// folder.
+    /// directory.
     pub private_key_path: Option<PathBuf>,
     /// True if clients do not verify the relay's certificate: for `demo` and tests only.
     pub insecure_for_tests: bool,
@@ -286,7 +286,9 @@ fn read_key_path(reader: &mut Reader<'_>, noise_key: Option<&Path>) -> Option<Pa
         && let Some(setting) = reader.setting(KEY)
     {
         let error = setting.error("must differ from noise.private_key_path; name another file");
-        strict_if_enabled(reader, "the key is kept in the data folder", |found| found.fail(error));
+        strict_if_enabled(reader, "the key is kept in the data directory", |found| {
+            found.fail(error)
+        });
         return None;
     }
     Some(path)

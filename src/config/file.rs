@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::data_folder::FolderContent;
+use super::data_dir::DirContent;
 use super::error::{ConfigError, ConfigErrors, Origin};
 use super::tree::{Tree, first_document};
 
-/// File names that are searched for in each folder of the search path, in order.
+/// File names that are searched for in each directory of the search path, in order.
 const FILE_NAMES: [&str; 3] = ["config.yaml", "config.yml", "config.json"];
 
 /// Environment variables with the path of the file, in order.
@@ -21,7 +21,7 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 pub struct Environment {
     variables: BTreeMap<String, String>,
     host_name: Option<String>,
-    inspect_folder: Option<fn(&Path) -> FolderContent>,
+    inspect_dir: Option<fn(&Path) -> DirContent>,
 }
 
 impl Environment {
@@ -30,7 +30,7 @@ impl Environment {
         variables: impl IntoIterator<Item = (String, String)>,
         host_name: Option<String>,
     ) -> Self {
-        Self { variables: variables.into_iter().collect(), host_name, inspect_folder: None }
+        Self { variables: variables.into_iter().collect(), host_name, inspect_dir: None }
     }
 
     /// Returns the environment of this process, without the variables that are not UTF-8.
@@ -44,17 +44,17 @@ impl Environment {
         Self::new(variables, host_name.filter(|name| !name.is_empty()))
     }
 
-    /// Sets the function that tells if a folder contains a replica. The default of
-    /// `cluster.data_dir` depends on it; without the function, no folder contains one.
+    /// Sets the function that tells if a directory contains a replica. The default of
+    /// `cluster.data_dir` depends on it; without the function, no directory contains one.
     #[must_use]
-    pub fn with_folders(mut self, inspect: fn(&Path) -> FolderContent) -> Self {
-        self.inspect_folder = Some(inspect);
+    pub fn with_dirs(mut self, inspect: fn(&Path) -> DirContent) -> Self {
+        self.inspect_dir = Some(inspect);
         self
     }
 
-    pub(crate) fn content_of(&self, folder: &Path) -> FolderContent {
-        let inspect = self.inspect_folder;
-        inspect.map_or(FolderContent::Nothing, |inspect| inspect(folder))
+    pub(crate) fn content_of(&self, dir: &Path) -> DirContent {
+        let inspect = self.inspect_dir;
+        inspect.map_or(DirContent::Nothing, |inspect| inspect(dir))
     }
 
     /// Returns the value of a variable; an empty one counts as unset, as in headscale.
@@ -125,7 +125,7 @@ fn find(
     }
     search_path(environment)
         .iter()
-        .flat_map(|folder| FILE_NAMES.map(|name| folder.join(name)))
+        .flat_map(|dir| FILE_NAMES.map(|name| dir.join(name)))
         .find(|path| is_usable(path))
 }
 
@@ -168,12 +168,12 @@ enum FileError {
 }
 
 fn search_path(environment: &Environment) -> Vec<PathBuf> {
-    let mut folders = vec![PathBuf::from("/etc/hydrascale"), PathBuf::from("/etc/headscale")];
+    let mut dirs = vec![PathBuf::from("/etc/hydrascale"), PathBuf::from("/etc/headscale")];
     if let Some(home) = environment.variable("HOME") {
-        folders.extend([".hydrascale", ".headscale"].map(|name| Path::new(home).join(name)));
+        dirs.extend([".hydrascale", ".headscale"].map(|name| Path::new(home).join(name)));
     }
-    folders.push(PathBuf::from("."));
-    folders
+    dirs.push(PathBuf::from("."));
+    dirs
 }
 
 #[cfg(test)]
@@ -186,11 +186,11 @@ mod tests {
 
     #[test]
     fn the_flag_beats_the_variable_and_the_variable_beats_the_search() {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::create_dir(folder.path().join(".headscale")).unwrap();
-        let found = folder.path().join(".headscale/config.yml");
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join(".headscale")).unwrap();
+        let found = dir.path().join(".headscale/config.yml");
         std::fs::write(&found, "").unwrap();
-        let home = folder.path().to_str().unwrap();
+        let home = dir.path().to_str().unwrap();
 
         let searched = find_config_file(&environment(&[("HOME", home)]), None);
         assert_eq!(searched, Some(found));

@@ -239,15 +239,15 @@ impl<'a> Reader<'a> {
         self.parse(key, parse_go_duration)
     }
 
-    /// Reads a path; a relative one is relative to the folder of the configuration file.
+    /// Reads a path; a relative one is relative to the directory of the configuration file.
     pub(super) fn path(&mut self, key: &str) -> Option<PathBuf> {
         let text = self.string(key)?;
         Some(self.resolve(Path::new(&text)))
     }
 
     pub(super) fn resolve(&self, path: &Path) -> PathBuf {
-        let folder = self.source.path.as_deref().and_then(Path::parent);
-        folder.map_or_else(|| path.to_owned(), |folder| folder.join(path))
+        let dir = self.source.path.as_deref().and_then(Path::parent);
+        dir.map_or_else(|| path.to_owned(), |dir| dir.join(path))
     }
 
     /// Reads a list of scalars; text, such as from the environment, is split at white space.

@@ -1,5 +1,5 @@
 //! Actions on a running demo. The command of an action sends its name to a socket in the demo's
-//! folder, because only the demo's own process can start replicas that stop with it.
+//! directory, because only the demo's own process can start replicas that stop with it.
 
 use std::fs;
 use std::path::Path;
@@ -42,22 +42,22 @@ impl Action {
     }
 }
 
-/// Listens in `folder`. Fails if another demo does.
-pub(super) async fn listen(folder: &Path) -> anyhow::Result<UnixListener> {
-    let path = folder.join(SOCKET);
+/// Listens in `dir`. Fails if another demo does.
+pub(super) async fn listen(dir: &Path) -> anyhow::Result<UnixListener> {
+    let path = dir.join(SOCKET);
     if UnixStream::connect(&path).await.is_ok() {
-        bail!("another demo is running in {}: stop it, or choose another folder", folder.display());
+        bail!("another demo is running in {}: stop it, or choose another directory", dir.display());
     }
     // An earlier demo may have left the file; `bind` reports any other problem.
     let _ = fs::remove_file(&path);
     UnixListener::bind(&path).with_context(|| format!("cannot listen on {}", path.display()))
 }
 
-/// Asks the demo in `folder` to perform `action`, and returns its sentence about the result.
-pub(super) async fn request(folder: &Path, action: Action) -> anyhow::Result<String> {
-    let mut stream = UnixStream::connect(folder.join(SOCKET)).await.with_context(|| {
-        let folder = folder.display();
-        format!("no demo is running in {folder}: use the folder that `hydrascale demo` printed")
+/// Asks the demo in `dir` to perform `action`, and returns its sentence about the result.
+pub(super) async fn request(dir: &Path, action: Action) -> anyhow::Result<String> {
+    let mut stream = UnixStream::connect(dir.join(SOCKET)).await.with_context(|| {
+        let dir = dir.display();
+        format!("no demo is running in {dir}: use the directory that `hydrascale demo` printed")
     })?;
     stream.write_all(action.name().as_bytes()).await?;
     stream.shutdown().await?;
@@ -102,25 +102,25 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_folder_has_at_most_one_running_demo() {
-        let folder = tempfile::tempdir().unwrap();
-        let first = listen(folder.path()).await.unwrap();
-        let refused = listen(folder.path()).await.unwrap_err();
+    async fn a_directory_has_at_most_one_running_demo() {
+        let dir = tempfile::tempdir().unwrap();
+        let first = listen(dir.path()).await.unwrap();
+        let refused = listen(dir.path()).await.unwrap_err();
         assert!(refused.to_string().contains("another demo"), "{refused}");
         drop(first);
-        let absent = request(folder.path(), Action::Restart).await.unwrap_err();
+        let absent = request(dir.path(), Action::Restart).await.unwrap_err();
         assert!(absent.to_string().contains("no demo"), "{absent}");
-        listen(folder.path()).await.unwrap();
+        listen(dir.path()).await.unwrap();
     }
 
     #[tokio::test]
     async fn the_command_gets_the_result_or_the_error_of_its_action() {
-        let folder = tempfile::tempdir().unwrap();
-        let listener = listen(folder.path()).await.unwrap();
-        let mut demo = Demo::prepare(folder.path(), 0, "http://127.0.0.1:1").unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let listener = listen(dir.path()).await.unwrap();
+        let mut demo = Demo::prepare(dir.path(), 0, "http://127.0.0.1:1").unwrap();
         let mut ask = async |action| {
             let serve = async { answer(listener.accept().await.unwrap().0, &mut demo).await };
-            tokio::join!(request(folder.path(), action), serve).0
+            tokio::join!(request(dir.path(), action), serve).0
         };
         let done = ask(Action::Restart).await.unwrap();
         assert_eq!(done, "All replicas are running.");

@@ -21,25 +21,21 @@ const LINK_LIFETIME: &str = "1h";
 /// Replicas of the demo, and the program that runs their commands.
 pub(super) struct Demo {
     pub(super) program: PathBuf,
-    pub(super) folder: PathBuf,
+    pub(super) dir: PathBuf,
     pub(super) server_url: String,
     pub(super) replicas: Vec<DemoReplica>,
 }
 
 impl Demo {
-    pub(super) fn prepare(folder: &Path, count: usize, server_url: &str) -> anyhow::Result<Self> {
+    pub(super) fn prepare(dir: &Path, count: usize, server_url: &str) -> anyhow::Result<Self> {
         let program =
             std::env::current_exe().context("cannot determine the path of this program")?;
         let replicas = (1..=count)
-            .map(|number| DemoReplica::prepare(folder, number, server_url))
+            .map(|number| DemoReplica::prepare(dir, number, server_url))
             .collect::<Result<_, _>>()
-            .context("cannot write the folders of the replicas")?;
-        let demo = Self {
-            program,
-            folder: folder.to_owned(),
-            server_url: server_url.to_owned(),
-            replicas,
-        };
+            .context("cannot write the directories of the replicas")?;
+        let demo =
+            Self { program, dir: dir.to_owned(), server_url: server_url.to_owned(), replicas };
         let address = |replica: &DemoReplica| format!("unix://{}", replica.socket_path().display());
         let addresses: Vec<_> = demo.replicas.iter().map(address).collect();
         let config = format!("cli:\n  address: {}\n", json!(addresses));
@@ -49,7 +45,7 @@ impl Demo {
 
     /// Returns the configuration with which a command uses the first replica that answers.
     pub(super) fn cli_config(&self) -> PathBuf {
-        self.folder.join("cli.yaml")
+        self.dir.join("cli.yaml")
     }
 
     pub(super) fn client_addrs(&self) -> Vec<SocketAddr> {

@@ -1,10 +1,10 @@
 //! `hydrascale demo`: a small cluster on this host with a user, a pre-auth key and a live status
-//! view. Each replica is a separate process with its own data folder; one TCP port distributes
+//! view. Each replica is a separate process with its own data directory; one TCP port distributes
 //! clients over them. Ctrl-C drains the replicas and stops the demo.
 
 mod actions;
 mod cluster;
-mod folder;
+mod dir;
 mod program;
 mod proxy;
 mod replica;
@@ -22,7 +22,7 @@ use tokio::task::JoinSet;
 
 pub use self::actions::Action;
 use self::cluster::Demo;
-use self::folder::DemoFolder;
+use self::dir::DemoDir;
 
 /// Maximum time until all replicas are ready.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -39,8 +39,8 @@ pub struct DemoArgs {
     /// Listen address for clients; connections are distributed over all replicas
     #[arg(long, default_value = "127.0.0.1:8080", value_name = "ADDR")]
     pub listen_addr: SocketAddr,
-    /// Folder for the replicas' data [default: a temporary folder, deleted at exit]
-    #[arg(long, value_name = "FOLDER")]
+    /// Directory for the replicas' data [default: a temporary directory, deleted at exit]
+    #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
 }
 
@@ -48,23 +48,23 @@ pub struct DemoArgs {
 /// needs more than `stop_max` to stop is killed.
 ///
 /// # Errors
-/// The folder or the address cannot be used, or a replica does not start; the message contains the
-/// path of its log.
+/// The directory or the address cannot be used, or a replica does not start; the message contains
+/// the path of its log.
 pub async fn run(
     args: DemoArgs,
     stop_max: Duration,
     out: &mut (dyn Write + Send),
 ) -> anyhow::Result<()> {
-    if let (Some(action), Some(folder)) = (args.action, &args.data_dir) {
-        let result = actions::request(folder, action).await?;
+    if let (Some(action), Some(dir)) = (args.action, &args.data_dir) {
+        let result = actions::request(dir, action).await?;
         return Ok(writeln!(out, "{result}")?);
     }
-    let folder = DemoFolder::create(args.data_dir.as_deref())?;
-    let requests = actions::listen(&folder.path).await?;
+    let dir = DemoDir::create(args.data_dir.as_deref())?;
+    let requests = actions::listen(&dir.path).await?;
     let listener = listen(args.listen_addr).await?;
     let server_url = format!("http://{}", listener.local_addr()?);
-    let mut demo = Demo::prepare(&folder.path, usize::from(args.replicas), &server_url)?;
-    let path = folder.path.display();
+    let mut demo = Demo::prepare(&dir.path, usize::from(args.replicas), &server_url)?;
+    let path = dir.path.display();
     writeln!(out, "starting {} replicas in {path}", args.replicas)?;
     let mut tasks = JoinSet::new();
     tasks.spawn(proxy::run(listener, demo.client_addrs()));

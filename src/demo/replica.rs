@@ -1,4 +1,4 @@
-//! Replica of the demo: folder, configuration and process.
+//! Replica of the demo: directory, configuration and process.
 
 use std::fs;
 use std::io;
@@ -21,43 +21,43 @@ const SOCKET: &str = "replica.sock";
 pub(super) struct DemoReplica {
     /// `r1`, `r2`, ...
     pub(super) name: String,
-    /// Folder with the configuration, data, socket and log.
-    pub(super) folder: PathBuf,
+    /// Directory with the configuration, data, socket and log.
+    pub(super) dir: PathBuf,
     /// Address of the client port.
     pub(super) client_addr: SocketAddr,
     process: Option<Child>,
 }
 
 impl DemoReplica {
-    /// Writes the configuration of replica `number` into its folder below `parent`.
+    /// Writes the configuration of replica `number` into its directory below `parent`.
     pub(super) fn prepare(parent: &Path, number: usize, server_url: &str) -> io::Result<Self> {
         let name = format!("r{number}");
-        let folder = parent.join(&name);
-        fs::create_dir_all(&folder)?;
-        let path = folder.join("config.yaml");
+        let dir = parent.join(&name);
+        fs::create_dir_all(&dir)?;
+        let path = dir.join("config.yaml");
         let addrs = match Addresses::read(&path) {
             Some(addrs) => addrs,
             None => Addresses::choose()?,
         };
-        fs::write(path, config_text(&name, &folder, &addrs, server_url))?;
-        Ok(Self { name, folder, client_addr: addrs.client, process: None })
+        fs::write(path, config_text(&name, &dir, &addrs, server_url))?;
+        Ok(Self { name, dir, client_addr: addrs.client, process: None })
     }
 
     pub(super) fn config_path(&self) -> PathBuf {
-        self.folder.join("config.yaml")
+        self.dir.join("config.yaml")
     }
 
     pub(super) fn socket_path(&self) -> PathBuf {
-        self.folder.join(SOCKET)
+        self.dir.join(SOCKET)
     }
 
     pub(super) fn log_path(&self) -> PathBuf {
-        self.folder.join("log")
+        self.dir.join("log")
     }
 
     /// Returns true if the replica has no data yet.
     pub(super) fn is_new(&self) -> bool {
-        !self.folder.join("data").exists()
+        !self.dir.join("data").exists()
     }
 
     /// Runs a command of the program against this replica and returns its JSON output.
@@ -84,7 +84,7 @@ impl DemoReplica {
 
     /// Writes the token with which the replica joins when it starts.
     pub(super) fn store_join_token(&self, token: &str) -> io::Result<()> {
-        fs::write(self.folder.join("join-token"), token)
+        fs::write(self.dir.join("join-token"), token)
     }
 
     /// Starts `hydrascale serve` with its output appended to the log file.
@@ -143,7 +143,7 @@ impl DemoReplica {
 }
 
 /// Loopback addresses of a replica. They stay the same when the demo starts again with the same
-/// folder, because the replicas look for each other at the addresses that they know.
+/// directory, because the replicas look for each other at the addresses that they know.
 struct Addresses {
     client: SocketAddr,
     metrics: SocketAddr,
@@ -188,16 +188,16 @@ impl Addresses {
 }
 
 /// Returns a minimal configuration for a replica on loopback.
-fn config_text(name: &str, folder: &Path, addrs: &Addresses, server_url: &str) -> String {
+fn config_text(name: &str, dir: &Path, addrs: &Addresses, server_url: &str) -> String {
     let Addresses { client, metrics, peer, relay, stun } = addrs;
-    let folder = folder.display();
+    let dir = dir.display();
     let token = if name == "r1" { "" } else { "\n  join_token_file: join-token" };
     format!(
         "# Replica {name} of `hydrascale demo`.
 server_url: {server_url}
 listen_addr: {client}
 metrics_listen_addr: {metrics}
-unix_socket: {folder}/{SOCKET}
+unix_socket: {dir}/{SOCKET}
 unix_socket_permission: \"0700\"
 prefixes:
   v4: 100.64.0.0/10
@@ -231,9 +231,9 @@ mod tests {
 
     #[test]
     fn a_replica_keeps_its_addresses_when_the_demo_starts_again() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let prepare = |url: &str| {
-            let replica = DemoReplica::prepare(folder.path(), 2, url).unwrap();
+            let replica = DemoReplica::prepare(dir.path(), 2, url).unwrap();
             let config = Config::load(&Environment::default(), Some(&replica.config_path()));
             (replica.client_addr, config.unwrap())
         };

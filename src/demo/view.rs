@@ -20,10 +20,10 @@ const CLEAR_BELOW: &str = "\x1b[J";
 /// Returns the text that says how to connect a device, run commands and test the failover.
 pub(super) fn instructions(demo: &Demo, key: &str, link: &str) -> String {
     let Demo { server_url, .. } = demo;
-    let [program, folder, config] =
-        [&demo.program, &demo.folder, &demo.cli_config()].map(|path| quote(path));
+    let [program, dir, config] =
+        [&demo.program, &demo.dir, &demo.cli_config()].map(|path| quote(path));
     let [kill, restart, console] = [Action::KillLeader, Action::Restart, Action::Console]
-        .map(|action| format!("{program} demo {} --data-dir {folder}", action.name()));
+        .map(|action| format!("{program} demo {} --data-dir {dir}", action.name()));
     let count = demo.replicas.len();
     let majority = demo.majority();
     format!(

@@ -29,7 +29,7 @@ pub struct DoctorArgs {
     #[arg(value_name = "URL", value_parser = parse_url)]
     url: Option<ServerUrl>,
     /// User of the service, by name or id [default: the user of the running replica, else the owner
-    /// of the data folder]
+    /// of the data directory]
     #[arg(long, value_name = "USER", conflicts_with = "url")]
     user: Option<String>,
     /// Leave out the findings of these checks

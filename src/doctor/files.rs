@@ -15,26 +15,26 @@ use rustix::process::geteuid;
 use crate::access::{ENTER, READ, User, WRITE};
 use crate::report::{Check::Files, Report};
 
-/// User and folder of the packages.
+/// User and directory of the packages.
 const PACKAGE_USER: &str = "hydrascale";
-const PACKAGE_FOLDER: &str = "/etc/hydrascale";
+const PACKAGE_DIR: &str = "/etc/hydrascale";
 /// Keys of files that a replica refuses if others than their owner have access.
 const OWNER_ONLY: [&str; 3] =
     ["cluster.sealing_key_file", "cluster.bootstrap_secret_file", "cluster.rejoin_secret_file"];
-/// Maximum number of examined files in the data folder; it has a few hundred.
+/// Maximum number of examined files in the data directory; it has a few hundred.
 const DATA_FILES_MAX: usize = 20_000;
 
 /// Returns the user as which a stopped replica will start.
 pub(crate) fn likely_user(config: &Config) -> Option<User> {
     let owner = config.cluster.data_dir.metadata().ok().map(|metadata| metadata.uid());
-    let is_packaged = config.path().is_some_and(|path| path.starts_with(PACKAGE_FOLDER));
+    let is_packaged = config.path().is_some_and(|path| path.starts_with(PACKAGE_DIR));
     let packaged = || User::find(PACKAGE_USER).filter(|_| is_packaged);
     let by_id = |uid: u32| User::find(&uid.to_string());
     let unprivileged = owner.filter(|uid| *uid != 0).and_then(by_id);
     unprivileged.or_else(packaged).or_else(|| by_id(owner.unwrap_or_else(|| geteuid().as_raw())))
 }
 
-/// Checks all files and folders. `root` is the root folder as the running replica sees it.
+/// Checks all files and directories. `root` is the root directory as the running replica sees it.
 pub(crate) fn check(config: &Config, user: &User, root: Option<&Path>, report: &mut Report) {
     for (key, path) in named_files(config) {
         if check_path(user, &key, &path, READ, report)
@@ -44,14 +44,14 @@ pub(crate) fn check(config: &Config, user: &User, root: Option<&Path>, report: &
         }
     }
     let data = &config.cluster.data_dir;
-    if check_folder(user, "cluster.data_dir", data, report) {
+    if check_dir(user, "cluster.data_dir", data, report) {
         check_data_files(user, data, report);
     }
     if let Some(backup) = &config.backup {
-        check_folder(user, "backup.directory", &backup.directory, report);
+        check_dir(user, "backup.directory", &backup.directory, report);
     }
-    if let Some(folder) = config.listeners.unix_socket.parent() {
-        check_path(user, "unix_socket", folder, WRITE | ENTER, report);
+    if let Some(dir) = config.listeners.unix_socket.parent() {
+        check_path(user, "unix_socket", dir, WRITE | ENTER, report);
     }
 }
 
@@ -113,12 +113,12 @@ fn named_files(config: &Config) -> Vec<(String, PathBuf)> {
 fn tsig_file(config: &Config) -> Option<PathBuf> {
     let values = config.dump();
     let written = values.pointer("/dns/certificates/rfc2136/key_file")?;
-    let folder = config.path().and_then(Path::parent);
-    Some(folder.unwrap_or_else(|| Path::new("")).join(written.as_str()?))
+    let dir = config.path().and_then(Path::parent);
+    Some(dir.unwrap_or_else(|| Path::new("")).join(written.as_str()?))
 }
 
-/// Checks the rights on a path and on the folders above it, also behind symbolic links. Returns true
-/// if the path exists and the user has them. `configtest` reports missing files.
+/// Checks the rights on a path and on the directories above it, also behind symbolic links. Returns
+/// true if the path exists and the user has them. `configtest` reports missing files.
 fn check_path(user: &User, key: &str, path: &Path, rights: u32, report: &mut Report) -> bool {
     let real = match fs::canonicalize(path) {
         Ok(real) => real,
@@ -131,8 +131,8 @@ fn check_path(user: &User, key: &str, path: &Path, rights: u32, report: &mut Rep
         }
         Err(_) => return false,
     };
-    let folders = path.ancestors().skip(1).chain(real.ancestors().skip(1));
-    let mut steps = folders.map(|ancestor| (ancestor, ENTER)).chain([(&*real, rights)]);
+    let dirs = path.ancestors().skip(1).chain(real.ancestors().skip(1));
+    let mut steps = dirs.map(|ancestor| (ancestor, ENTER)).chain([(&*real, rights)]);
     let Some((step, needed, about)) = steps.find_map(|(step, needed)| {
         let about = step.metadata().ok()?;
         (!user.may(needed, step, &about)).then_some((step, needed, about))
@@ -144,7 +144,7 @@ fn check_path(user: &User, key: &str, path: &Path, rights: u32, report: &mut Rep
     let (verb, remedy) = match needed {
         ENTER => (
             "enter",
-            format!("run `setfacl -m u:{name}:x {step}`, or use a copy in another folder"),
+            format!("run `setfacl -m u:{name}:x {step}`, or use a copy in another directory"),
         ),
         READ if OWNER_ONLY.contains(&key) => ("read", format!("run `chown {name} {step}`")),
         READ => (
@@ -160,29 +160,29 @@ fn check_path(user: &User, key: &str, path: &Path, rights: u32, report: &mut Rep
     let mode = about.mode() & 0o777;
     let problem =
         format!("{key}: the user {name} cannot {verb} {step} (owner {owner}, mode {mode:03o})");
-    // `chown -R` is wrong for a folder that other programs use too.
+    // `chown -R` is wrong for a directory that other programs use too.
     match key {
-        "unix_socket" => report.error(Files, problem, "put the socket in a folder of that user"),
+        "unix_socket" => report.error(Files, problem, "put the socket in a directory of that user"),
         _ => report.error(Files, problem, remedy),
     }
     false
 }
 
-/// Checks a folder that the replica writes to, and creates if it is missing.
-fn check_folder(user: &User, key: &str, folder: &Path, report: &mut Report) -> bool {
-    if folder.try_exists().unwrap_or(true) {
-        return check_path(user, key, folder, READ | WRITE | ENTER, report);
+/// Checks a directory that the replica writes to, and creates if it is missing.
+fn check_dir(user: &User, key: &str, dir: &Path, report: &mut Report) -> bool {
+    if dir.try_exists().unwrap_or(true) {
+        return check_path(user, key, dir, READ | WRITE | ENTER, report);
     }
-    let mut above = folder.ancestors();
+    let mut above = dir.ancestors();
     let parent = above.find_map(|ancestor| Some((ancestor, ancestor.metadata().ok()?)));
     if parent.is_some_and(|(parent, about)| !user.may(WRITE | ENTER, parent, &about)) {
         let name = &user.name;
-        let folder = folder.display();
-        // A warning, because systemd creates the data folder of the packaged service.
+        let dir = dir.display();
+        // A warning, because systemd creates the data directory of the packaged service.
         report.warn(
             Files,
-            format!("{key}: {folder} does not exist, and the user {name} cannot create it"),
-            format!("run `install --directory --owner {name} --mode 0700 {folder}`"),
+            format!("{key}: {dir} does not exist, and the user {name} cannot create it"),
+            format!("run `install --directory --owner {name} --mode 0700 {dir}`"),
         );
     }
     false
@@ -190,10 +190,10 @@ fn check_folder(user: &User, key: &str, folder: &Path, report: &mut Report) -> b
 
 /// Looks for a file that a command has written as another user.
 fn check_data_files(user: &User, data: &Path, report: &mut Report) {
-    let mut folders = vec![data.to_owned()];
+    let mut dirs = vec![data.to_owned()];
     let mut seen = 0;
-    while let Some(folder) = folders.pop() {
-        let Ok(entries) = fs::read_dir(folder) else {
+    while let Some(dir) = dirs.pop() {
+        let Ok(entries) = fs::read_dir(dir) else {
             return report.skip(&[Files], "some need root or the user of the service");
         };
         for entry in entries.flatten() {
@@ -201,7 +201,7 @@ fn check_data_files(user: &User, data: &Path, report: &mut Report) {
             if seen > DATA_FILES_MAX {
                 return;
             }
-            // A volume of its own has this folder of the file system.
+            // A volume of its own has this directory of the file system.
             let is_ours = entry.file_name() != "lost+found";
             let (path, Ok(about), true) = (entry.path(), entry.metadata(), is_ours) else {
                 continue;
@@ -216,7 +216,7 @@ fn check_data_files(user: &User, data: &Path, report: &mut Report) {
                     format!("run `chown -R {name}: {data}`"),
                 );
             }
-            folders.extend(about.is_dir().then_some(path));
+            dirs.extend(about.is_dir().then_some(path));
         }
     }
 }

@@ -16,16 +16,16 @@ use crate::report::{Check, Report};
 /// Time by which a backup may be late: it takes a while, and a failed one is repeated.
 const BACKUP_DELAY_MAX: Duration = Duration::from_secs(10 * 60);
 
-/// Checks the disk on which `folder` is, or will be created.
-pub(crate) fn check_disk(key: &str, folder: &Path, report: &mut Report) {
-    let Some(space) = folder.ancestors().find_map(|ancestor| free_space(ancestor).ok()) else {
+/// Checks the disk on which `dir` is, or will be created.
+pub(crate) fn check_disk(key: &str, dir: &Path, report: &mut Report) {
+    let Some(space) = dir.ancestors().find_map(|ancestor| free_space(ancestor).ok()) else {
         return report.skip(&[Check::Disk], format!("{key} does not exist"));
     };
     if space.is_scarce() {
-        let folder = folder.display();
+        let dir = dir.display();
         report.warn(
             Check::Disk,
-            format!("the disk of {folder} ({key}) is nearly full: {space}"),
+            format!("the disk of {dir} ({key}) is nearly full: {space}"),
             "free some space or enlarge the disk",
         );
     }
@@ -46,17 +46,17 @@ pub(crate) fn check_backups(
             "set backup.directory; if backups are made elsewhere, use `--skip backups`",
         );
     };
-    let folder = config.directory.display();
+    let dir = config.directory.display();
     let remedy = "see the warnings of `cluster status` and the log; `backup create FILE` writes \
                   one now";
     let (written, path) = match newest(&config.directory, cluster_id.unwrap_or_default(), now) {
         Ok(Some(newest)) => newest,
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            return report.skip(&[Check::Backups], format!("{folder}: {error}"));
+            return report.skip(&[Check::Backups], format!("{dir}: {error}"));
         }
         Ok(None) | Err(_) if cluster_id.is_none() => return,
         Ok(None) | Err(_) => {
-            let problem = format!("{folder} has no backup of this cluster");
+            let problem = format!("{dir} has no backup of this cluster");
             return report.warn(Check::Backups, problem, remedy);
         }
     };
@@ -80,12 +80,12 @@ pub(crate) fn check_backups(
 /// Returns the last written backup whose name contains `cluster_id`, as those of the schedule do.
 /// Files dated after `now` are from a fast clock, and do not count.
 fn newest(
-    folder: &Path,
+    dir: &Path,
     cluster_id: &str,
     now: Timestamp,
 ) -> io::Result<Option<(Timestamp, PathBuf)>> {
     let mut newest = None;
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(dir)? {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
         if name.ends_with(".backup") && name.contains(cluster_id) {

@@ -45,13 +45,13 @@ struct Setup {
     model: Arc<Mutex<Model>>,
     address: SocketAddr,
     tasks: JoinSet<()>,
-    _folder: TempDir,
+    _dir: TempDir,
 }
 
 impl Setup {
     async fn start(flags: &str) -> Self {
-        let folder = TempDir::new().unwrap();
-        let socket = folder.path().join("socket");
+        let dir = TempDir::new().unwrap();
+        let socket = dir.path().join("socket");
         let model = Arc::new(Mutex::new(Model {
             status: status(),
             dial_response: SWITCH,
@@ -66,7 +66,7 @@ impl Setup {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         tasks.spawn(accept(listener, 443, Arc::clone(&ingress), TaskTracker::new()));
-        Self { ingress, model, address, tasks, _folder: folder }
+        Self { ingress, model, address, tasks, _dir: dir }
     }
 
     /// Sends `prefix` and a ClientHello; returns the connection if a node has echoed the hello.

@@ -33,13 +33,13 @@ const SECTIONS: [&str; 11] = [
     "randomizeClientPort",
 ];
 
-/// Writes the database, the Noise key and the policy into a new or empty folder. Returns the data
-/// of the document that headscale cannot use, as sentences.
-pub fn write_headscale(document: &Document, folder: &Path) -> io::Result<Vec<String>> {
-    fs::create_dir_all(folder)?;
+/// Writes the database, the Noise key and the policy into a new or empty directory. Returns the
+/// data of the document that headscale cannot use, as sentences.
+pub fn write_headscale(document: &Document, dir: &Path) -> io::Result<Vec<String>> {
+    fs::create_dir_all(dir)?;
     // The write-ahead log of an earlier database would damage the new one.
-    if fs::read_dir(folder)?.next().is_some() {
-        return Err(io::Error::other("the folder is not empty; choose a new one"));
+    if fs::read_dir(dir)?.next().is_some() {
+        return Err(io::Error::other("the directory is not empty; choose a new one"));
     }
     let mut losses = losses(document);
     let policy = document.policy.as_deref().map(|text| policy(text, &mut losses));
@@ -47,13 +47,13 @@ pub fn write_headscale(document: &Document, folder: &Path) -> io::Result<Vec<Str
         [("noise_private.key", &document.noise_private_key), ("policy.hujson", &policy)]
     {
         if let Some(text) = text {
-            create_private(&folder.join(name), text.as_bytes())?;
+            create_private(&dir.join(name), text.as_bytes())?;
         }
     }
-    let partial = folder.join("db.sqlite.partial");
+    let partial = dir.join("db.sqlite.partial");
     create_private(&partial, b"")?;
     write_database(document, policy.as_deref(), &partial).map_err(io::Error::other)?;
-    fs::rename(partial, folder.join("db.sqlite"))?;
+    fs::rename(partial, dir.join("db.sqlite"))?;
     Ok(losses)
 }
 

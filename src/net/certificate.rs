@@ -300,43 +300,43 @@ mod tests {
         (made.cert.pem(), made.signing_key.serialize_pem())
     }
 
-    fn files(folder: &Path) -> CertificateFiles {
-        CertificateFiles::new(folder.join("tls.crt"), folder.join("tls.key"))
+    fn files(dir: &Path) -> CertificateFiles {
+        CertificateFiles::new(dir.join("tls.crt"), dir.join("tls.key"))
     }
 
-    fn write(folder: &Path, (cert, key): &(String, String)) {
-        fs::write(folder.join("tls.crt"), cert).unwrap();
-        fs::write(folder.join("tls.key"), key).unwrap();
+    fn write(dir: &Path, (cert, key): &(String, String)) {
+        fs::write(dir.join("tls.crt"), cert).unwrap();
+        fs::write(dir.join("tls.key"), key).unwrap();
     }
 
     #[test]
     fn a_certificate_whose_key_is_written_later_is_refused_once_and_then_taken() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let old = pair();
         let new = pair();
         let provider = default_provider();
-        write(folder.path(), &old);
-        let mut files = files(folder.path());
+        write(dir.path(), &old);
+        let mut files = files(dir.path());
         let in_use = files.load(&provider).unwrap();
         assert!(files.load_changed(&provider).unwrap().is_none());
 
-        write(folder.path(), &(new.0.clone(), old.1));
+        write(dir.path(), &(new.0.clone(), old.1));
         let error = files.load_changed(&provider).unwrap_err();
         assert!(matches!(error, CertificateError::Pair { .. }), "{error}");
         assert!(error.to_string().contains("tls.key"), "{error}");
         assert!(files.load_changed(&provider).unwrap().is_none());
 
-        write(folder.path(), &new);
+        write(dir.path(), &new);
         let renewed = files.load_changed(&provider).unwrap().unwrap();
         assert_ne!(renewed.cert, in_use.cert);
     }
 
     #[test]
     fn a_certificate_behind_a_replaced_symbolic_link_is_taken() {
-        let folder = tempfile::tempdir().unwrap();
-        let (current, next) = (folder.path().join("..data"), folder.path().join("next"));
+        let dir = tempfile::tempdir().unwrap();
+        let (current, next) = (dir.path().join("..data"), dir.path().join("next"));
         for version in ["1", "2"] {
-            let version = folder.path().join(version);
+            let version = dir.path().join(version);
             fs::create_dir(&version).unwrap();
             write(&version, &pair());
         }
@@ -351,8 +351,8 @@ mod tests {
 
     #[test]
     fn missing_and_endless_files_are_reported_once() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut files = files(folder.path());
+        let dir = tempfile::tempdir().unwrap();
+        let mut files = files(dir.path());
         let provider = default_provider();
         let error = files.load_changed(&provider).unwrap_err();
         assert!(error.to_string().contains("tls.crt"), "{error}");

@@ -333,9 +333,9 @@ mod tests {
 
     use super::*;
 
-    fn schedule(folder: &TempDir, keep: usize) -> Schedule {
+    fn schedule(dir: &TempDir, keep: usize) -> Schedule {
         let config = BackupConfig {
-            directory: folder.path().join("backups"),
+            directory: dir.path().join("backups"),
             interval: Duration::from_secs(3600),
             keep,
         };
@@ -348,8 +348,8 @@ mod tests {
 
     #[test]
     fn names_sort_as_times_do_and_only_own_ones_are_pruned() {
-        let folder = TempDir::new().unwrap();
-        let schedule = schedule(&folder, 2);
+        let dir = TempDir::new().unwrap();
+        let schedule = schedule(&dir, 2);
         let name = |seconds: i64| schedule.name(Timestamp::from_unix_ms(seconds * 1000));
         assert_eq!(name(1_763_743_000), "hydrascale-r3-id1-5f3c-20251121T163640Z.backup");
         let names: Vec<String> = [9, 1_000_000_000, 86_400].map(name).to_vec();
@@ -371,8 +371,8 @@ mod tests {
 
     #[test]
     fn backups_under_an_earlier_name_or_id_are_removed_by_their_age() {
-        let folder = TempDir::new().unwrap();
-        let schedule = schedule(&folder, 2);
+        let dir = TempDir::new().unwrap();
+        let schedule = schedule(&dir, 2);
         let name = |replica, day| format!("hydrascale-{replica}-5f3c-2025110{day}T000000Z.backup");
         let own = [("r1", 1), ("z-id1", 2), ("r3-id7", 3), ("r3-id1", 4)]
             .map(|(replica, day)| name(replica, day));
@@ -387,8 +387,8 @@ mod tests {
 
     #[test]
     fn after_a_clock_that_was_ahead_backups_go_on_and_the_new_one_stays() {
-        let folder = TempDir::new().unwrap();
-        let schedule = schedule(&folder, 2);
+        let dir = TempDir::new().unwrap();
+        let schedule = schedule(&dir, 2);
         fs::create_dir_all(&schedule.config.directory).unwrap();
         let put = |stamp: i64, finished: i64| {
             let name = schedule.name(Timestamp::from_unix_ms(stamp * 1000));
@@ -410,8 +410,8 @@ mod tests {
 
     #[test]
     fn what_a_killed_backup_has_left_is_removed_by_the_next() {
-        let folder = TempDir::new().unwrap();
-        let schedule = schedule(&folder, 1);
+        let dir = TempDir::new().unwrap();
+        let schedule = schedule(&dir, 1);
         let directory = schedule.config.directory.clone();
         fs::create_dir_all(&directory).unwrap();
         let own = schedule.name(Timestamp::from_unix_ms(0));
@@ -430,8 +430,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_backup_that_is_not_whole_gets_no_name_and_costs_no_old_one() {
-        let folder = TempDir::new().unwrap();
-        let schedule = schedule(&folder, 1);
+        let dir = TempDir::new().unwrap();
+        let schedule = schedule(&dir, 1);
         let old = schedule.config.directory.join(schedule.name(Timestamp::from_unix_ms(0)));
         fs::create_dir_all(&schedule.config.directory).unwrap();
         fs::write(&old, "kept").unwrap();

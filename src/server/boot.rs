@@ -26,7 +26,7 @@ use super::sealing_source::{self, SealingSourceError};
 pub enum BootError {
     /// A cluster of one replica could not be created.
     #[error(
-        "cannot create a cluster in {}; HYDRASCALE_CLUSTER_DATA_DIR selects another folder",
+        "cannot create a cluster in {}; HYDRASCALE_CLUSTER_DATA_DIR selects another directory",
         path.display()
     )]
     Init {
@@ -142,12 +142,12 @@ impl BootError {
 #[error(
     "no new cluster created in {}, because people would lose data or access:\n{}\nCorrect this, \
      continue to use headscale, or accept it with the flag --new-tailnet. If this replica had data, \
-     make its data folder available again (cluster.data_dir)",
-    folder.display(),
+     make its data directory available again (cluster.data_dir)",
+    dir.display(),
     reasons.join("\n")
 )]
 pub struct NewClusterRefused {
-    pub(super) folder: PathBuf,
+    pub(super) dir: PathBuf,
     /// Losses, each with the next step, if there is one.
     pub(super) reasons: Vec<String>,
 }
@@ -240,7 +240,7 @@ pub(crate) async fn join_or_create_cluster(
     Ok(())
 }
 
-/// Returns true if the data folder belongs to a replica, even if its identity is damaged.
+/// Returns true if the data directory belongs to a replica, even if its identity is damaged.
 pub(super) fn has_data(config: &ClusterConfig) -> Result<bool, StartError> {
     match Replica::is_initialised(&config.data_dir) {
         Err(StartError::Damaged { .. }) => Ok(true),
@@ -248,11 +248,11 @@ pub(super) fn has_data(config: &ClusterConfig) -> Result<bool, StartError> {
     }
 }
 
-/// Logs the creation of a cluster as a warning: if the replica should have had data, its folder is
-/// missing.
-fn warn_created(cluster_id: &str, folder: &Path) {
-    let folder = folder.display();
-    tracing::warn!(cluster_id, %folder, "no data found: new cluster created");
+/// Logs the creation of a cluster as a warning: if the replica should have had data, its directory
+/// is missing.
+fn warn_created(cluster_id: &str, dir: &Path) {
+    let dir = dir.display();
+    tracing::warn!(cluster_id, %dir, "no data found: new cluster created");
 }
 
 /// Starts the replica of the data directory.

@@ -67,7 +67,7 @@ impl ServeError {
         matches!(self, Self::Ended(Fatal::Rejoining { .. }))
     }
 
-    /// Returns true if the disk of the data folder is full or has failed.
+    /// Returns true if the disk of the data directory is full or has failed.
     pub fn is_disk_failure(&self) -> bool {
         matches!(
             self,

@@ -2,7 +2,7 @@
 //! whole cluster.
 //!
 //! The files of the replicas may differ for some time; the last change wins. Each replica remembers
-//! in its data folder the texts that it has handled, so that a restart with an unchanged or an
+//! in its data directory the texts that it has handled, so that a restart with an unchanged or an
 //! earlier file does not restore old records.
 //!
 //! The text is compared at an interval. Notifications of the file system would miss a replaced
@@ -30,7 +30,7 @@ use super::reload::Reloader;
 const READ_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum length of the file in bytes: 256 for each of the maximum number of records.
 const FILE_BYTES_MAX: usize = 512 * 1024;
-/// File in the data folder with the digests of the handled texts, one per line.
+/// File in the data directory with the digests of the handled texts, one per line.
 const HANDLED: &str = "extra_records.handled";
 /// Maximum number of these digests.
 const HANDLED_MAX: usize = 256;
@@ -285,18 +285,18 @@ mod tests {
         cluster
     }
 
-    /// Replica with its data folder, which also contains the file.
+    /// Replica with its data directory, which also contains the file.
     struct TestFollower {
-        folder: TempDir,
+        dir: TempDir,
         follower: Follower,
     }
 
     impl TestFollower {
         async fn with(address: &str) -> Self {
-            let folder = tempfile::tempdir().unwrap();
-            let path = folder.path().join("records.json");
-            let follower = Follower::open(path, folder.path()).await;
-            let replica = Self { folder, follower };
+            let dir = tempfile::tempdir().unwrap();
+            let path = dir.path().join("records.json");
+            let follower = Follower::open(path, dir.path()).await;
+            let replica = Self { dir, follower };
             replica.write(address);
             replica
         }
@@ -309,7 +309,7 @@ mod tests {
 
         async fn restart(&mut self) {
             let path = self.follower.path.clone();
-            self.follower = Follower::open(path, self.folder.path()).await;
+            self.follower = Follower::open(path, self.dir.path()).await;
         }
 
         /// Reads the file once and returns the address that the cluster then has.

@@ -22,7 +22,7 @@ use super::{headscale_data, noise_key};
 
 /// Name of the origin that exists from before the creation of the tailnet to the end of the import.
 const UNFINISHED: &str = "unfinished";
-/// File in the data folder with the report.
+/// File in the data directory with the report.
 const REPORT: &str = "import-report.txt";
 /// Delay between attempts while the replica is not yet the leader. Clients are waiting.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
@@ -60,8 +60,8 @@ pub(super) async fn run(
         Ok(Some((document, report))) => import(config, &cluster, Arc::new(document), &report).await,
         Ok(None) if cluster.state().origin(UNFINISHED).is_none() => Ok(()),
         Ok(None) => Err(BootError::Import(
-            "an earlier start was interrupted, and the database is now missing or empty; restore it, \
-             or move the data folder away"
+            "an earlier start was interrupted, and the database is now missing or empty; restore \
+             it, or move the data directory away"
                 .to_owned(),
         )),
         Err(error) => Err(BootError::Import(error.to_string())),

@@ -8,7 +8,7 @@ use hydrascale_api_types::migration::report::Report;
 use hydrascale_config::Config;
 use hydrascale_migration::{ImportError, PolicySource, Source};
 
-/// File in the data folder with which `cluster init --new-tailnet` prevents the import.
+/// File in the data directory with which `cluster init --new-tailnet` prevents the import.
 const DECLINED: &str = "new-tailnet";
 
 /// Returns the source of an import; `None` if headscale has left no files.
@@ -22,7 +22,7 @@ pub(super) fn is_formed_by_several(config: &Config) -> bool {
     config.cluster.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.expect > 1)
 }
 
-/// Records in the data folder of a new cluster that its first start must not import.
+/// Records in the data directory of a new cluster that its first start must not import.
 pub fn decline_import(config: &Config) -> io::Result<()> {
     fs::write(config.cluster.data_dir.join(DECLINED), "")
 }
@@ -94,8 +94,8 @@ enum LoadRefusal {
     PolicyNeedsTranslation(PathBuf),
 }
 
-/// Records a finished import outside the data folder. A replica that has lost this folder then does
-/// not restore nodes and keys that were deleted since.
+/// Records a finished import outside the data directory. A replica that has lost this directory
+/// then does not restore nodes and keys that were deleted since.
 pub(super) fn record_import(config: &Config, document: &Document) -> io::Result<()> {
     record_path(config).map_or(Ok(()), |path| fs::write(path, document.digest()))
 }

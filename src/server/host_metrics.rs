@@ -37,12 +37,12 @@ pub(super) fn collect(scrape: &mut Scrape<'_>, status: &Status) -> fmt::Result {
         ),
         (
             "disk_free_bytes",
-            "Free space on the disk of the data folder",
+            "Free space on the disk of the data directory",
             own.disk_free_bytes.unwrap_or(0) as f64,
         ),
         (
             "disk_size_bytes",
-            "Size of the disk of the data folder",
+            "Size of the disk of the data directory",
             own.disk_size_bytes.unwrap_or(0) as f64,
         ),
         (

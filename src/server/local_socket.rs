@@ -42,9 +42,9 @@ pub(super) async fn bind(path: &Path, mode: u32) -> io::Result<UnixListener> {
             "another process is listening on the socket",
         ));
     }
-    let folder = path.parent().unwrap_or_else(|| Path::new("."));
-    fs::create_dir_all(folder)?;
-    bind_in(&folder.join(staging_name(path)), path, mode)
+    let dir = path.parent().unwrap_or_else(|| Path::new("."));
+    fs::create_dir_all(dir)?;
+    bind_in(&dir.join(staging_name(path)), path, mode)
 }
 
 /// Returns the name of the private directory, next to the socket, in which the socket is created.
@@ -82,8 +82,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_socket_is_unreachable_before_its_mode_is_set() {
-        let folder = tempfile::tempdir().unwrap();
-        let (staging, path) = (folder.path().join(".s.sock.new"), folder.path().join("s.sock"));
+        let dir = tempfile::tempdir().unwrap();
+        let (staging, path) = (dir.path().join(".s.sock.new"), dir.path().join("s.sock"));
         // If it cannot be moved to its path, it stays in the private directory.
         fs::create_dir(&path).unwrap();
         bind_in(&staging, &path, 0o777).unwrap_err();
@@ -97,8 +97,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_stale_socket_is_replaced_and_a_live_one_is_refused() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("sub").join("replica.sock");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("sub").join("replica.sock");
         let first = bind(&path, 0o700).await.unwrap();
         let refused = bind(&path, 0o700).await.unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::AddrInUse);

@@ -16,7 +16,7 @@ use super::{headscale_data, noise_key};
 /// Source of a replica's cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Source {
-    /// The data folder.
+    /// The data directory.
     Data,
     /// A join token.
     Token,
@@ -44,7 +44,7 @@ impl Source {
 /// Checks the start of a replica with this configuration, and returns warnings.
 ///
 /// # Errors
-/// The start would create a new cluster and is refused, or the data folder cannot be read.
+/// The start would create a new cluster and is refused, or the data directory cannot be read.
 pub fn check_start(config: &Config) -> Result<Vec<Notice>, BootError> {
     Ok(match Source::of(&config.cluster)? {
         Source::New => check_init(config)?,
@@ -62,7 +62,7 @@ pub fn check_start(config: &Config) -> Result<Vec<Notice>, BootError> {
             warnings.extend(foreign_token(&config.cluster));
             if config.new_tailnet {
                 let text = "--new-tailnet has no effect, because the cluster exists; remove it, so \
-                            that a start without the data folder is refused";
+                            that a start without the data directory is refused";
                 warnings.push(Notice(text.to_owned()));
             }
             warnings
@@ -78,8 +78,8 @@ fn foreign_token(config: &ClusterConfig) -> Option<Notice> {
     (own != token.cluster_id()).then(|| {
         Notice(format!(
             "cluster.join_token_file has no effect: the token is for cluster {}, but {} has the \
-             data of cluster {own}; to join, stop the replica and move that folder away; otherwise \
-             remove the key",
+             data of cluster {own}; to join, stop the replica and move that directory away; \
+             otherwise remove the key",
             token.cluster_id(),
             config.data_dir.display()
         ))
@@ -138,7 +138,7 @@ pub fn check_init(config: &Config) -> Result<Vec<Notice>, BootError> {
         return Ok(warnings);
     }
     Err(BootError::NewCluster(NewClusterRefused {
-        folder: config.cluster.data_dir.clone(),
+        dir: config.cluster.data_dir.clone(),
         reasons: losses,
     }))
 }
@@ -204,13 +204,13 @@ pub async fn check_providers(config: &Config) -> Result<(), BootError> {
     Ok(())
 }
 
-/// Returns warnings about folders that are deleted with their container or host.
+/// Returns warnings about directories that are deleted with their container or host.
 fn storage_warnings(config: &Config) -> Vec<Notice> {
-    let backups = config.backup.as_ref().map(|backup| ("backup folder", &backup.directory));
-    [("data folder", &config.cluster.data_dir)]
+    let backups = config.backup.as_ref().map(|backup| ("backup directory", &backup.directory));
+    [("data directory", &config.cluster.data_dir)]
         .into_iter()
         .chain(backups)
-        .filter_map(|(name, folder)| Storage::of(folder).warning(name, folder))
+        .filter_map(|(name, dir)| Storage::of(dir).warning(name, dir))
         .map(Notice)
         .collect()
 }
@@ -226,16 +226,16 @@ mod tests {
 
     const ACME: &str = "tls_letsencrypt_hostname: 192.0.2.1\n";
 
-    /// Returns a valid configuration with these lines, whose files are in `folder`.
-    fn config(folder: &Path, lines: &str) -> Config {
-        let data = folder.join("data").display().to_string();
+    /// Returns a valid configuration with these lines, whose files are in `dir`.
+    fn config(dir: &Path, lines: &str) -> Config {
+        let data = dir.join("data").display().to_string();
         let variables = [("HYDRASCALE_CLUSTER_DATA_DIR".to_owned(), data)];
         let text = format!(
             "server_url: https://hs.example.org\nprefixes: {{v4: 100.64.0.0/10}}\n\
              dns: {{magic_dns: false, override_local_dns: false}}\n{lines}"
         );
         let environment = Environment::new(variables, None);
-        Config::from_text(&environment, &folder.join("config.yaml"), &text).unwrap()
+        Config::from_text(&environment, &dir.join("config.yaml"), &text).unwrap()
     }
 
     fn warnings(config: &Config) -> String {
@@ -249,10 +249,10 @@ mod tests {
 
     #[test]
     fn an_unknown_headscale_database_is_not_replaced_by_an_empty_tailnet() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut config = config(folder.path(), "database: {sqlite: {path: db.sqlite}}\n");
+        let dir = tempfile::tempdir().unwrap();
+        let mut config = config(dir.path(), "database: {sqlite: {path: db.sqlite}}\n");
         assert_eq!(refusal(&config), "");
-        let path = folder.path().join("db.sqlite");
+        let path = dir.path().join("db.sqlite");
         let database = rusqlite::Connection::open(&path).unwrap();
         let rows = "CREATE TABLE users (id INTEGER PRIMARY KEY); INSERT INTO users VALUES (1);";
         database.execute_batch(rows).unwrap();
@@ -276,13 +276,13 @@ mod tests {
 
     #[tokio::test]
     async fn a_database_is_imported_only_with_its_key_its_policy_and_once() {
-        let folder = tempfile::tempdir().unwrap();
-        let write = |name: &str, text: &str| fs::write(folder.path().join(name), text).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| fs::write(dir.path().join(name), text).unwrap();
         let lines = "db_path: db.sqlite\nacl_policy_path: acl\nnoise: {private_key_path: key}\n";
         let bootstrap =
             "cluster: {bootstrap_expect: 3, peers: ['a:1'], bootstrap_secret_file: key}";
-        let single = config(folder.path(), lines);
-        let database = rusqlite::Connection::open(folder.path().join("db.sqlite")).unwrap();
+        let single = config(dir.path(), lines);
+        let database = rusqlite::Connection::open(dir.path().join("db.sqlite")).unwrap();
         database.execute_batch(include_str!("../migration/testdata/0.22.sql")).unwrap();
         assert!(refusal(&single).contains("cannot read"));
         write("acl", "groups: {}");
@@ -291,7 +291,7 @@ mod tests {
         assert!(refusal(&single).contains("needs a translation"));
         write("acl", "acls: []");
         assert!(warnings(&single).contains("the new cluster imports"));
-        let several = config(folder.path(), &format!("{lines}{bootstrap}"));
+        let several = config(dir.path(), &format!("{lines}{bootstrap}"));
         assert!(refusal(&several).contains("bootstrap_expect"));
 
         let (document, _) = headscale_data::load(&single).unwrap().unwrap();
@@ -300,8 +300,7 @@ mod tests {
         database.execute_batch("DELETE FROM machines WHERE id = 1").unwrap();
         assert_eq!(refusal(&single), "");
 
-        let postgres =
-            config(folder.path(), "db_type: postgres\ndb_host: /missing\ndb_pass: hunter2");
+        let postgres = config(dir.path(), "db_type: postgres\ndb_host: /missing\ndb_pass: hunter2");
         assert!(!format!("{:?}", postgres.headscale_database).contains("hunter2"));
         assert_eq!(refusal(&postgres), "");
         assert!(check_providers_at_start(&postgres).await.is_err());
@@ -309,27 +308,25 @@ mod tests {
 
     #[test]
     fn a_noise_key_without_its_database_starts_no_empty_tailnet() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let key = "noise: {private_key_path: key}\n";
-        let named = config(folder.path(), &format!("{key}db_path: db.sqlite\n"));
-        fs::write(folder.path().join("key"), format!("privkey:{}", "7".repeat(64))).unwrap();
+        let named = config(dir.path(), &format!("{key}db_path: db.sqlite\n"));
+        fs::write(dir.path().join("key"), format!("privkey:{}", "7".repeat(64))).unwrap();
         assert!(refusal(&named).contains("db.sqlite is missing"));
-        let later = config(
-            folder.path(),
-            &format!("{key}db_path: db.sqlite\ncluster: {{replica_name: a}}"),
-        );
+        let later =
+            config(dir.path(), &format!("{key}db_path: db.sqlite\ncluster: {{replica_name: a}}"));
         assert!(warnings(&later).contains("`cluster init` would fail"));
-        let database = rusqlite::Connection::open(folder.path().join("db.sqlite")).unwrap();
+        let database = rusqlite::Connection::open(dir.path().join("db.sqlite")).unwrap();
         database.execute_batch("CREATE TABLE users (id INTEGER)").unwrap();
         assert!(warnings(&named).contains("the new tailnet is empty"));
-        assert!(warnings(&config(folder.path(), key)).contains("set database.sqlite.path"));
+        assert!(warnings(&config(dir.path(), key)).contains("set database.sqlite.path"));
     }
 
     #[test]
     fn plain_http_under_a_public_name_is_refused_only_for_a_cluster_that_imports_nothing() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let public = |lines: &str| {
-            let mut config = config(folder.path(), lines);
+            let mut config = config(dir.path(), lines);
             config.server_url = ServerUrl::parse("http://hs.example.org").unwrap();
             config
         };
@@ -341,7 +338,7 @@ mod tests {
             assert!(check_init(&config).unwrap_err().needs_operator(), "{lines}");
         }
         assert_eq!(refusal(&public("cluster: {join_token_file: token}")), "");
-        fs::write(folder.path().join("key"), format!("privkey:{}", "7".repeat(64))).unwrap();
+        fs::write(dir.path().join("key"), format!("privkey:{}", "7".repeat(64))).unwrap();
         assert_eq!(refusal(&public(key)), "");
         Replica::init_cluster(&raft_config(&public("").cluster).unwrap()).unwrap();
         assert_eq!(refusal(&public("")), "");
@@ -349,8 +346,8 @@ mod tests {
 
     #[test]
     fn a_new_cluster_is_refused_where_settings_without_effect_cost_access_or_names() {
-        let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join("secret"), "").unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("secret"), "").unwrap();
         let with_acme = |lines: &str| format!("{ACME}{lines}");
         let bootstrap = "cluster: {bootstrap_expect: 1, bootstrap_secret_file: secret}\n";
         for (lines, expected) in [
@@ -365,7 +362,7 @@ mod tests {
                 Some("NODE.base_domain"),
             ),
         ] {
-            let refused = refusal(&config(folder.path(), &lines));
+            let refused = refusal(&config(dir.path(), &lines));
             match expected {
                 None => assert_eq!(refused, "", "{lines}"),
                 Some(part) => assert!(refused.contains(part), "{lines}: {refused}"),
@@ -375,9 +372,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_provider_that_is_down_prevents_only_a_new_cluster() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let oidc = "oidc: {issuer: 'http://127.0.0.1:1', client_id: a, client_secret: b}";
-        let mut config = config(folder.path(), oidc);
+        let mut config = config(dir.path(), oidc);
         let refused = check_providers_at_start(&config).await.unwrap_err();
         assert!(refused.to_string().contains("default is not available"));
         Replica::init_cluster(&raft_config(&config.cluster).unwrap()).unwrap();
@@ -392,9 +389,9 @@ mod tests {
         const TOKEN: &str = "hydra-join-CiRhNTU5MThmNi00NDI5LTQzYjktYTNhNi05MmIxNDExMmRhYTESIGIzOTRmZmQ3MTFjY\
             jQ2YTJiZDNkMjM4ZjljN2RlZGRkGiBaC5MnuUBweP6iwe6-MYjz0f11Qu0HGgxW_UaCbm3NLiIggFE1y\
             dnqxxnRwYcTFB9hm8OwXgF2CzF3sEqRHSO34_MqB3ZtOjc0NDONFnGf";
-        let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join("token"), TOKEN).unwrap();
-        let config = config(folder.path(), "cluster: {join_token_file: token}\n");
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("token"), TOKEN).unwrap();
+        let config = config(dir.path(), "cluster: {join_token_file: token}\n");
         assert!(!warnings(&config).contains("join_token_file"));
         Replica::init_cluster(&raft_config(&config.cluster).unwrap()).unwrap();
         assert!(warnings(&config).contains("the token is for cluster a55918f6"));
@@ -402,16 +399,18 @@ mod tests {
 
     #[test]
     fn backups_that_are_lost_with_their_host_are_noticed() {
-        let folder = tempfile::tempdir().unwrap();
-        let config = config(folder.path(), "backup: {directory: /dev/shm/backups}\n");
-        assert!(warnings(&config).contains("the backup folder /dev/shm/backups is in main memory"));
+        let dir = tempfile::tempdir().unwrap();
+        let config = config(dir.path(), "backup: {directory: /dev/shm/backups}\n");
+        assert!(
+            warnings(&config).contains("the backup directory /dev/shm/backups is in main memory")
+        );
     }
 
     #[test]
     fn a_damaged_noise_key_leaves_no_half_made_cluster() {
-        let folder = tempfile::tempdir().unwrap();
-        fs::write(folder.path().join("noise.key"), "junk").unwrap();
-        let config = config(folder.path(), "noise: {private_key_path: noise.key}\n");
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("noise.key"), "junk").unwrap();
+        let config = config(dir.path(), "noise: {private_key_path: noise.key}\n");
         assert!(refusal(&config).contains("no Noise private key"));
     }
 }

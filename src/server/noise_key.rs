@@ -22,10 +22,10 @@ pub(super) fn initial(path: Option<&Path>) -> (MachinePrivateKey, InitCheck) {
     let check = match path.map(|path| (path, read(path))) {
         Some((_, Ok(Some(key)))) => return (key, InitCheck::Passed),
         Some((path, Ok(None))) => InitCheck::Warning(format!(
-            "noise.private_key_path: {} does not exist, so the new tailnet has a new key: clients of \
-             an earlier server at this URL cannot connect until they restart and log in again; to \
-             keep the old key, stop the replica, restore the file, move the data folder away, and \
-             start again",
+            "noise.private_key_path: {} does not exist, so the new tailnet has a new key: clients \
+             of an earlier server at this URL cannot connect until they restart and log in again; \
+             to keep the old key, stop the replica, restore the file, move the data directory \
+             away, and start again",
             path.display()
         )),
         Some((_, Err(error))) => InitCheck::Failed(chain(&error)),
@@ -99,8 +99,8 @@ mod tests {
 
     #[test]
     fn a_new_tailnet_without_the_configured_key_file_says_so_and_a_damaged_file_is_an_error() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("noise_private.key");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("noise_private.key");
         let (_, InitCheck::Warning(warning)) = initial(Some(&path)) else {
             panic!("there is no warning");
         };
@@ -113,7 +113,7 @@ mod tests {
         assert!(initial(Some(&path)) == (key, InitCheck::Passed));
 
         fs::write(&path, "lost").unwrap();
-        // The second path leads through a file, like one through a folder that cannot be read.
+        // The second path leads through a file, like one through a directory that cannot be read.
         for path in [&path, &path.join("key")] {
             assert!(matches!(initial(Some(path)).1, InitCheck::Failed(_)));
         }
@@ -123,8 +123,8 @@ mod tests {
     #[tokio::test]
     async fn a_key_file_that_an_existing_tailnet_does_not_use_is_a_warning() {
         let (cluster, _) = Tailnet::builder().start().await;
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("noise_private.key");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("noise_private.key");
         let logged = async || {
             let lines = LogLines::collect();
             compare(&path, &cluster, &SealingKeys::default()).await;

@@ -363,16 +363,16 @@ mod tests {
     /// Returns a policy file with this text that has been read, and its directory, which exists
     /// until the second value is dropped.
     async fn file(text: &str) -> (PolicyFile, tempfile::TempDir) {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let mut file = PolicyFile {
-            path: folder.path().join("policy.hujson"),
+            path: dir.path().join("policy.hujson"),
             author: "policy.path of replica r1".to_owned(),
             text: String::new(),
             settled: None,
         };
         std::fs::write(&file.path, text).unwrap();
         file.read().await.unwrap();
-        (file, folder)
+        (file, dir)
     }
 
     fn config(policy: &Path) -> Config {
@@ -387,7 +387,7 @@ mod tests {
     #[tokio::test]
     async fn a_file_that_a_reload_adds_becomes_the_policy() {
         let cluster = cluster_with(&[]).await;
-        let (file, _folder) = file("{}").await;
+        let (file, _dir) = file("{}").await;
         let reload = Arc::new(Notify::new());
         let mut tasks = JoinSet::new();
         let _refused = spawn(None, config(&file.path).into(), &cluster, reload.clone(), &mut tasks);
@@ -398,7 +398,7 @@ mod tests {
     #[tokio::test]
     async fn a_file_that_a_reload_refuses_is_in_the_status_until_it_is_corrected() {
         let cluster = cluster_with(&[]).await;
-        let (file, _folder) = file("{}").await;
+        let (file, _dir) = file("{}").await;
         let reload = Arc::new(Notify::new());
         let mut tasks = JoinSet::new();
         let _refused = spawn(None, config(&file.path).into(), &cluster, reload.clone(), &mut tasks);
@@ -422,7 +422,7 @@ mod tests {
     async fn a_file_becomes_the_policy_at_the_start_and_when_it_is_asked_for() {
         let cluster = cluster_with(&[]).await;
         let text = "{\"acls\": [],} // none\n";
-        let (file, _folder) = file(text).await;
+        let (file, _dir) = file(text).await;
         let path = file.path.clone();
         let reload = Arc::new(Notify::new());
         let mut tasks = JoinSet::new();
@@ -440,7 +440,7 @@ mod tests {
     #[tokio::test]
     async fn a_reload_of_an_unchanged_file_does_not_replace_a_newer_policy() {
         let cluster = cluster_with(&[]).await;
-        let (mut file, _folder) = file("{}").await;
+        let (mut file, _dir) = file("{}").await;
         file.apply(&cluster, false).await.unwrap();
         let newer = op::set_policy("{ }");
         cluster.ok(newer).await;
@@ -457,7 +457,7 @@ mod tests {
     #[tokio::test]
     async fn a_wrong_file_that_is_read_again_changes_nothing() {
         let cluster = cluster_with(&[]).await;
-        let (mut file, _folder) = file("{}").await;
+        let (mut file, _dir) = file("{}").await;
         file.apply(&cluster, false).await.unwrap();
         std::fs::write(&file.path, "{\"acls\": 7}").unwrap();
         let error = file.reload(&cluster).await.unwrap_err();
@@ -474,7 +474,7 @@ mod tests {
     #[tokio::test]
     async fn a_file_with_a_hidden_character_is_refused_unless_it_is_in_force() {
         let text = "{// none\r\"grants\": []\n}";
-        let (mut file, _folder) = file(text).await;
+        let (mut file, _dir) = file(text).await;
         assert!(file.warning().is_some());
         let error = file.apply(&cluster_with(&["{}"]).await, false).await;
         assert!(error.unwrap_err().to_string().contains("U+000D"));
@@ -489,7 +489,7 @@ mod tests {
             {"src": "100.64.0.1", "accept": ["100.64.0.3:22"]},
         ]}"#;
         let cluster = cluster_with(&["{}"]).await;
-        let (file, _folder) = file(failing).await;
+        let (file, _dir) = file(failing).await;
         let mut tasks = JoinSet::new();
         let config = config(&file.path).into();
         let refused = spawn(Some(file), config, &cluster, Arc::default(), &mut tasks)
@@ -503,9 +503,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_file_that_cannot_be_a_policy_is_refused_before_anything_runs() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let refusal = async |text: Option<&[u8]>| {
-            let path = folder.path().join("policy.hujson");
+            let path = dir.path().join("policy.hujson");
             match text {
                 Some(text) => std::fs::write(&path, text).unwrap(),
                 None => drop(std::fs::remove_file(&path)),

@@ -57,7 +57,7 @@ pub(super) async fn after_damage(config: &ClusterConfig, damage: StartError) -> 
         let listener = listen("replicas", config.peer_listen).await?;
         Ok::<_, Cause>(Replica::rejoin_cluster(&raft_config(config)?, &listener).await?)
     };
-    tracing::error!(error = chain(&damage), "data folder is damaged; trying to rejoin");
+    tracing::error!(error = chain(&damage), "data directory is damaged; trying to rejoin");
     let waiting = async {
         // systemd would stop a start that waits for long.
         tokio::time::sleep(Duration::from_secs(5)).await;

@@ -285,8 +285,8 @@ pub(crate) mod tests {
 
     #[test]
     fn a_copy_of_the_noise_key_is_reported_and_does_not_stop_the_replica() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = |name| folder.path().join(name);
+        let dir = tempfile::tempdir().unwrap();
+        let file = |name| dir.path().join(name);
         let text = "server_url: https://hs.example.org\nprefixes: {v4: 100.64.0.0/10}\n\
             dns: {magic_dns: false, override_local_dns: false}\n\
             noise: {private_key_path: noise}\nderp: {server: {private_key_path: relay}}";
@@ -300,9 +300,9 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_damaged_key_in_the_data_folder_does_not_stop_the_replica() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("derp_private.key");
+    fn a_damaged_key_in_the_data_directory_does_not_stop_the_replica() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("derp_private.key");
         std::fs::write(&path, b"privkey:\xff").unwrap();
         let load = || RelayPrivateKey::load_or_create(&path);
         assert!(load().is_err());

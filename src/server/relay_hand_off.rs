@@ -98,13 +98,13 @@ mod tests {
     #[test]
     fn only_a_relay_at_the_address_of_the_server_hands_off_its_clients() {
         let is_shared = |lines: &str| {
-            let folder = tempfile::tempdir().unwrap();
+            let dir = tempfile::tempdir().unwrap();
             let text = format!(
                 "server_url: https://hs.example.org\nprefixes: {{v4: 100.64.0.0/10}}\n\
                  dns: {{magic_dns: false, override_local_dns: false}}\n{lines}"
             );
             let environment = Environment::new([], Some("one".to_owned()));
-            let file = folder.path().join("config.yaml");
+            let file = dir.path().join("config.yaml");
             has_shared_address(&Config::from_text(&environment, &file, &text).unwrap())
         };
         assert!(is_shared(""));

@@ -128,8 +128,8 @@ mod tests {
 
     #[tokio::test]
     async fn an_invalid_file_changes_nothing_and_is_reported_until_it_is_corrected() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("config.yaml");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("config.yaml");
         let write = |domain: &str, expiry: &str| {
             let text = format!(
                 "server_url: http://hs.test\nprefixes: {{v4: 100.64.0.0/10}}\n\

@@ -243,7 +243,7 @@ impl RunningReplica {
 }
 
 /// Returns the error for a refused announcement. If the state knows a later start of this replica,
-/// the data folder went back in time, and the refusal is stored in it.
+/// the data directory went back in time, and the refusal is stored in it.
 async fn announcement_error(
     refused: &AnnouncementRefused,
     replica: &Replica,
@@ -253,7 +253,7 @@ async fn announcement_error(
     if known <= Some(replica.incarnation()) {
         return ServeError::Fatal(refused.to_string());
     }
-    replica.refuse_folder();
+    replica.refuse_dir();
     ServeError::Ended(replica.fatal().await)
 }
 

@@ -116,8 +116,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_noise_key_that_cannot_be_unsealed_is_not_reported_as_missing() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("sealing.key");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("sealing.key");
         SealingKeys::add_to_file(&path).unwrap();
         let keys = SealingKeys::read(&path).unwrap();
         let key = MachinePrivateKey::from_bytes([7; 32]);

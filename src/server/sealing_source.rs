@@ -75,8 +75,8 @@ fn read_with(
     let text = match source {
         SealingKeySource::File(path) => return Ok(SealingKeys::read(path)?),
         SealingKeySource::Credential(name) => {
-            let folder = variable("CREDENTIALS_DIRECTORY")?;
-            return Ok(SealingKeys::read(&Path::new(&folder).join(name))?);
+            let dir = variable("CREDENTIALS_DIRECTORY")?;
+            return Ok(SealingKeys::read(&Path::new(&dir).join(name))?);
         }
         SealingKeySource::Variable(name) => Zeroizing::new(variable(name)?),
         SealingKeySource::Command(words) => run(words, COMMAND_TIMEOUT)
@@ -132,11 +132,11 @@ mod tests {
 
     #[test]
     fn every_source_gives_the_keys_of_the_same_text() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("seal");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("seal");
         let id = SealingKeys::add_to_file(&path).unwrap();
         let variable = |name: &str| match name {
-            "CREDENTIALS_DIRECTORY" => Some(folder.path().display().to_string()),
+            "CREDENTIALS_DIRECTORY" => Some(dir.path().display().to_string()),
             _ => std::fs::read_to_string(&path).ok(),
         };
         for source in [

@@ -1,4 +1,4 @@
-//! Storage of the data folder: a folder of a container without a volume is deleted with the
+//! Storage of the data directory: a directory of a container without a volume is deleted with the
 //! container.
 
 use std::fs;
@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 /// Mounts that this process sees.
 const MOUNTS: &str = "/proc/self/mountinfo";
 
-/// Kinds of storage by how long they keep the data folder.
+/// Kinds of storage by how long they keep the data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Storage {
     /// A disk or a named volume, or unknown.
@@ -21,24 +21,22 @@ pub(super) enum Storage {
 }
 
 impl Storage {
-    /// Returns the storage of `folder`, which need not exist.
-    pub(super) fn of(folder: &Path) -> Self {
+    /// Returns the storage of `dir`, which need not exist.
+    pub(super) fn of(dir: &Path) -> Self {
         let mounts = fs::read_to_string(MOUNTS).unwrap_or_default();
-        Self::find(&mounts, &real_path(folder))
+        Self::find(&mounts, &real_path(dir))
     }
 
-    /// Returns the storage of `folder` by the content of [`MOUNTS`].
-    fn find(mounts: &str, folder: &Path) -> Self {
-        let below = mounts
-            .lines()
-            .filter_map(Mount::parse)
-            .filter(|mount| folder.starts_with(&mount.point));
+    /// Returns the storage of `dir` by the content of [`MOUNTS`].
+    fn find(mounts: &str, dir: &Path) -> Self {
+        let below =
+            mounts.lines().filter_map(Mount::parse).filter(|mount| dir.starts_with(&mount.point));
         // Of several mounts at one path, the last one is visible.
         below.max_by_key(|mount| mount.point.len()).map_or(Self::Durable, |mount| mount.storage())
     }
 
-    /// Returns a warning if the folder will be deleted.
-    pub(super) fn warning(self, name: &str, folder: &Path) -> Option<String> {
+    /// Returns a warning if the directory will be deleted.
+    pub(super) fn warning(self, name: &str, dir: &Path) -> Option<String> {
         let place = match self {
             Self::Durable => return None,
             Self::ContainerLayer => "in a container, but not on a volume, and is deleted with it",
@@ -46,16 +44,16 @@ impl Storage {
             Self::Memory => "in main memory, and is lost when the host restarts",
         };
         Some(format!(
-            "the {name} {} is {place}: stop the replica, copy the content to a folder of the host \
-             or a named volume, and mount that there",
-            folder.display()
+            "the {name} {} is {place}: stop the replica, copy the content to a directory of the \
+             host or a named volume, and mount that there",
+            dir.display()
         ))
     }
 }
 
 /// Line of [`MOUNTS`].
 struct Mount<'a> {
-    /// Mounted folder of the file system.
+    /// Mounted directory of the file system.
     root: &'a str,
     /// Mount point.
     point: String,
@@ -88,7 +86,7 @@ impl<'a> Mount<'a> {
     }
 }
 
-/// Returns true for the folder name of a volume without a name: Docker and Podman use 64 hex
+/// Returns true for the directory name of a volume without a name: Docker and Podman use 64 hex
 /// digits, and Kubernetes has such volumes for each pod.
 fn is_unnamed_volume(name: &str) -> bool {
     let is_random = name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit());
@@ -96,8 +94,8 @@ fn is_unnamed_volume(name: &str) -> bool {
 }
 
 /// Returns the path without symbolic links, as far as it exists.
-fn real_path(folder: &Path) -> PathBuf {
-    let absolute = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
+fn real_path(dir: &Path) -> PathBuf {
+    let absolute = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
     let existing = absolute.ancestors().find_map(|path| path.canonicalize().ok());
     existing.unwrap_or(absolute)
 }
@@ -107,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_data_folder_that_goes_with_its_container_is_noticed() {
+    fn a_data_directory_that_goes_with_its_container_is_noticed() {
         let volume = "0123456789abcdef".repeat(4);
         let mounts = format!(
             "1 0 0:50 / / rw,relatime master:3 - overlay overlay rw,lowerdir=/a\n\
@@ -118,7 +116,7 @@ mod tests {
              6 1 8:1 /pods/1/volumes/kubernetes.io~empty-dir/x /pod rw - ext4 /dev/sda1 rw\n\
              not a mount\n"
         );
-        for (folder, expected) in [
+        for (dir, expected) in [
             ("/var/lib/headscale/hydrascale", Storage::Durable),
             ("/named volume/data", Storage::Durable),
             ("/var/lib/hydrascale", Storage::ContainerVolume),
@@ -127,10 +125,10 @@ mod tests {
             ("/var/lib/headscale-2", Storage::ContainerLayer),
             ("/etc/headscale/hydrascale", Storage::ContainerLayer),
         ] {
-            let folder = Path::new(folder);
-            let found = Storage::find(&mounts, folder);
-            assert_eq!(found, expected, "{}", folder.display());
-            let warned = found.warning("data folder", folder).is_some();
+            let dir = Path::new(dir);
+            let found = Storage::find(&mounts, dir);
+            assert_eq!(found, expected, "{}", dir.display());
+            let warned = found.warning("data directory", dir).is_some();
             assert_eq!(warned, expected != Storage::Durable);
         }
         let host = "1 0 8:1 / / rw - ext4 /dev/sda1 rw\n";

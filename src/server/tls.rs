@@ -157,8 +157,8 @@ mod tests {
         made.der().clone()
     }
 
-    fn files(folder: &Path) -> TlsFiles {
-        TlsFiles { cert_path: folder.join("tls.crt"), key_path: folder.join("tls.key") }
+    fn files(dir: &Path) -> TlsFiles {
+        TlsFiles { cert_path: dir.join("tls.crt"), key_path: dir.join("tls.key") }
     }
 
     /// Returns true if a new client that trusts only `trusted` can connect.
@@ -180,8 +180,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_renewed_certificate_is_served_without_a_restart() {
-        let folder = tempfile::tempdir().unwrap();
-        let files = files(folder.path());
+        let dir = tempfile::tempdir().unwrap();
+        let files = files(dir.path());
         let old = write_pair(&files, 90);
         let mut tls = ClientTls::load(&files).unwrap();
         let acceptor = tls.acceptor();
@@ -201,8 +201,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_renewed_certificate_is_served_at_once_on_request() {
-        let folder = tempfile::tempdir().unwrap();
-        let files = files(folder.path());
+        let dir = tempfile::tempdir().unwrap();
+        let files = files(dir.path());
         write_pair(&files, 90);
         let tls = ClientTls::load(&files).unwrap();
         let acceptor = tls.acceptor();
@@ -233,8 +233,8 @@ mod tests {
 
     #[test]
     fn configtest_names_an_expiring_certificate_and_a_key_that_does_not_fit() {
-        let folder = tempfile::tempdir().unwrap();
-        let files = files(folder.path());
+        let dir = tempfile::tempdir().unwrap();
+        let files = files(dir.path());
         let is_named = |config: &Config| {
             let notices = check_tls(config).unwrap();
             notices.iter().any(|notice| notice.0.starts_with("tls_cert_path: "))

@@ -45,8 +45,8 @@ pub(super) async fn forward() -> Result<Section> {
 }
 
 async fn measure() -> Result<Section> {
-    let folder = tempfile::tempdir()?;
-    let certificate = folder.path().join("relay.pem");
+    let dir = tempfile::tempdir()?;
+    let certificate = dir.path().join("relay.pem");
     let relay = start(&certificate)?;
     let mut sender = Client::connect(&relay, &certificate, 1).await?;
     let mut receiver = Client::connect(&relay, &certificate, 2).await?;

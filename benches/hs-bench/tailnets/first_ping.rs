@@ -44,7 +44,7 @@ async fn measure(bench: &Bench) -> Result<Vec<Figure>> {
 /// Starts a client that has not logged in. The clients use the replicas in turn.
 async fn start_daemon(bench: &Bench, cluster: &Cluster, number: usize) -> Result<Tailscaled> {
     let replica = cluster.replica(number % cluster.size())?;
-    let scratch = replica.folder().parent().context("no scratch folder")?;
+    let scratch = replica.dir().parent().context("no scratch directory")?;
     let url = format!("http://{}", replica.client_address());
     let options = ClientOptions {
         scratch: scratch.to_owned(),

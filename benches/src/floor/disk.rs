@@ -22,10 +22,10 @@ pub struct SyncRate {
     pub p99: Duration,
 }
 
-/// Appends to a file in `folder` and calls `fdatasync` after each append, for the duration
+/// Appends to a file in `dir` and calls `fdatasync` after each append, for the duration
 /// `seconds`.
-pub fn sync_rate(folder: &Path, seconds: Duration) -> Result<SyncRate> {
-    let path = folder.join("hs-load.sync");
+pub fn sync_rate(dir: &Path, seconds: Duration) -> Result<SyncRate> {
+    let path = dir.join("hs-load.sync");
     let mut file = File::create(&path).with_context(|| format!("create {}", path.display()))?;
     let record = [7u8; RECORD_BYTES];
     let begin = Instant::now();

@@ -18,8 +18,8 @@ static NEXT_USER: AtomicU32 = AtomicU32::new(2001);
 /// Start parameters of a client.
 #[derive(Clone, Debug)]
 pub struct ClientOptions {
-    /// Host name, from which the node name is derived. Also the name of the client's folder and log
-    /// file.
+    /// Host name, from which the node name is derived. Also the name of the client's directory and
+    /// log file.
     pub hostname: String,
     /// URL of the control server.
     pub control_url: String,
@@ -27,7 +27,7 @@ pub struct ClientOptions {
     pub auth_key: String,
     /// User id of the process, which routing rules match (`ip rule uidrange`).
     pub user: u32,
-    /// Parent folder of the client's files.
+    /// Parent directory of the client's files.
     pub scratch: PathBuf,
 }
 
@@ -53,13 +53,14 @@ impl ClientOptions {
         homes::forbid_direct_paths(self.user).map(|()| self)
     }
 
-    /// Creates the client's home folder and makes the client's user its owner.
+    /// Creates the client's home directory and makes the client's user its owner.
     pub(super) fn make_home(&self) -> Result<PathBuf> {
         // The path of the client's socket must fit into 107 bytes, also with a long host name.
         let home = self.scratch.join(format!("{:.32}", self.hostname));
-        fs::create_dir_all(&home).with_context(|| format!("create folder {}", home.display()))?;
+        fs::create_dir_all(&home)
+            .with_context(|| format!("create directory {}", home.display()))?;
         chown(&home, Some(self.user), Some(self.user))
-            .context("change the owner of the client's home folder")?;
+            .context("change the owner of the client's home directory")?;
         Ok(home)
     }
 
@@ -86,7 +87,7 @@ impl ClientOptions {
             .env("XDG_CONFIG_HOME", home)
             .env("TMPDIR", home)
             .env("SSL_CERT_FILE", certificate::certificate(&self.scratch))
-            .env("SSL_CERT_DIR", certificate::relay_folder(&self.scratch))
+            .env("SSL_CERT_DIR", certificate::relay_dir(&self.scratch))
             .env("TS_NO_LOGS_NO_SUPPORT", "true");
         command
     }

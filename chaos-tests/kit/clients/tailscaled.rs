@@ -32,7 +32,7 @@ const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
 const PING_LIMIT: Duration = Duration::from_secs(1);
 /// Pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(200);
-/// Option for the socket of the daemon, relative to its home folder.
+/// Option for the socket of the daemon, relative to its home directory.
 const SOCKET: &str = "--socket=tailscaled.sock";
 /// The WireGuard port is this plus the user id: as with an installed client, it is the same
 /// after a restart.
@@ -327,7 +327,7 @@ impl Tailscaled {
         format!("socks5h://{}", proxy_address(&self.options))
     }
 
-    /// Returns the home folder, which is the working directory of commands.
+    /// Returns the home directory, which is the working directory of commands.
     pub fn home(&self) -> &Path {
         &self.home
     }

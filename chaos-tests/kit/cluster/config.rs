@@ -17,7 +17,7 @@ pub(super) const BASE_DOMAIN: &str = "tail.test";
 const COMMAND_TIMEOUT: &str = "20s";
 
 /// File with the bootstrap secret of replicas that form a cluster by themselves, in the scenario's
-/// folder.
+/// directory.
 pub(super) const BOOTSTRAP_KEY: &str = "bootstrap.key";
 /// DNS name that resolves to the addresses of all replicas.
 const PEERS_NAME: &str = "replicas.test";
@@ -98,7 +98,7 @@ pub struct Options {
     pub leap: bool,
     /// Number of replicas that form the cluster by themselves; `None` if they join with tokens.
     pub expect: Option<usize>,
-    /// Size in MiB of a separate disk for each data folder; `None` for a plain folder.
+    /// Size in MiB of a separate disk for each data directory; `None` for a plain directory.
     pub disk_mib: Option<u32>,
 }
 
@@ -132,12 +132,12 @@ impl Default for Options {
     }
 }
 
-/// Returns the text of `config.yaml` for replica `index`, whose files are in `folder`.
-pub(super) fn text(index: usize, name: &str, folder: &Path, options: &Options) -> String {
+/// Returns the text of `config.yaml` for replica `index`, whose files are in `dir`.
+pub(super) fn text(index: usize, name: &str, dir: &Path, options: &Options) -> String {
     let address = replica_ip(index);
     let advertised = if options.proxied { links::host_name(name) } else { address.to_string() };
     let url = options.tls.url();
-    let (certificate, relay_certificate) = certificate_lines(folder, options);
+    let (certificate, relay_certificate) = certificate_lines(dir, options);
     let relay = relay_lines(index, &relay_certificate, options);
     let grpc = match options.tls {
         Tls::Replicas | Tls::Acme => format!("\ngrpc_listen_addr: {address}:{GRPC_PORT}"),
@@ -147,7 +147,7 @@ pub(super) fn text(index: usize, name: &str, folder: &Path, options: &Options) -
         true => "true\n  nameservers:\n    global: [127.0.0.1]",
         false => "false",
     };
-    let folder = folder.display();
+    let dir = dir.display();
     let Options {
         timing_multiplier, log_level, cluster_lines, dns_lines, derp_lines, blocks, ..
     } = options;
@@ -169,7 +169,7 @@ pub(super) fn text(index: usize, name: &str, folder: &Path, options: &Options) -
 listen_addr: {address}:{CLIENT_PORT}{certificate}{grpc}
 proxy_protocol: {{client: [{BALANCER_IP}/24], optional: true}}
 metrics_listen_addr: {address}:{METRICS_PORT}
-unix_socket: {folder}/replica.sock
+unix_socket: {dir}/replica.sock
 unix_socket_permission: \"0700\"
 noise:
   private_key_path: noise_private.key
@@ -220,19 +220,19 @@ fn relay_lines(index: usize, certificate: &str, options: &Options) -> String {
 }
 
 /// Returns the configuration lines for the replica's certificate, for clients and for the relay.
-/// The certificate is in the scenario's folder, one level above the replica's.
-fn certificate_lines(folder: &Path, options: &Options) -> (String, String) {
-    let lines = |folder: &Path, cert_key: &str, key_key: &str| {
-        let cert = certificate::certificate(folder);
-        let key = certificate::key(folder);
+/// The certificate is in the scenario's directory, one level above the replica's.
+fn certificate_lines(dir: &Path, options: &Options) -> (String, String) {
+    let lines = |dir: &Path, cert_key: &str, key_key: &str| {
+        let cert = certificate::certificate(dir);
+        let key = certificate::key(dir);
         format!("\n{cert_key}: {}\n{key_key}: {}", cert.display(), key.display())
     };
-    let relay = |folder: &Path| lines(folder, "    cert_file", "    key_file");
-    let scratch = folder.parent().unwrap_or(folder);
+    let relay = |dir: &Path| lines(dir, "    cert_file", "    key_file");
+    let scratch = dir.parent().unwrap_or(dir);
     if options.tls == Tls::Replicas {
         (lines(scratch, "tls_cert_path", "tls_key_path"), relay(scratch))
     } else if options.trusted_relays && options.tls != Tls::Acme {
-        (String::new(), relay(&certificate::relay_folder(scratch)))
+        (String::new(), relay(&certificate::relay_dir(scratch)))
     } else {
         Default::default()
     }

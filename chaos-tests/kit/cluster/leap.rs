@@ -20,10 +20,10 @@ pub struct Leap {
 }
 
 impl Leap {
-    /// Compiles the library in the folder of a replica.
-    pub(super) fn prepare(folder: &Path) -> Result<Self> {
-        let library = preload::compile(folder, "leap", include_str!("leap.c"))?;
-        let file = folder.join("leap");
+    /// Compiles the library in the directory of a replica.
+    pub(super) fn prepare(dir: &Path) -> Result<Self> {
+        let library = preload::compile(dir, "leap", include_str!("leap.c"))?;
+        let file = dir.join("leap");
         fs::write(&file, 0_u64.to_ne_bytes())?;
         Ok(Self { library, file })
     }

@@ -22,7 +22,7 @@ use crate::{
 const END_LIMIT: Duration = Duration::from_secs(40);
 /// Value of `--wait` for `cluster upgrade check`.
 const SAFE_LIMIT: &str = "25s";
-/// Name of the executable under test in the scenario's folder, if the cluster was started with
+/// Name of the executable under test in the scenario's directory, if the cluster was started with
 /// another one.
 const UPGRADED: &str = "hydrascale-upgraded";
 /// Line for [`Options::cluster_lines`] that makes a replica join as non-voting.
@@ -152,16 +152,16 @@ impl Cluster {
         }
         let replica = self.replica(index)?;
         ensure!(!replica.is_up(), "replica {} is running", replica.name());
-        replica.wipe().context("empty the data folder")?;
+        replica.wipe().context("empty the data directory")?;
         replica.write_token(token)?;
         self.up(index).await.map(drop)
     }
 
-    /// Empties the data folder of a stopped replica and starts it without waiting for readiness.
+    /// Empties the data directory of a stopped replica and starts it without waiting for readiness.
     pub fn start_empty(&mut self, index: usize) -> Result<()> {
         let replica = self.replica(index)?;
         ensure!(!replica.is_up(), "replica {} is running", replica.name());
-        replica.wipe().context("empty the data folder")?;
+        replica.wipe().context("empty the data directory")?;
         self.start_replica(index)
     }
 
@@ -176,18 +176,18 @@ impl Cluster {
         Ok(())
     }
 
-    /// Restores a backup into the emptied data folder of a stopped replica and starts it as the
+    /// Restores a backup into the emptied data directory of a stopped replica and starts it as the
     /// first replica of a new cluster.
     pub async fn restore(&mut self, index: usize, backup: &Path) -> Result<()> {
         let replica = self.replica(index)?;
         ensure!(!replica.is_up(), "replica {} is running", replica.name());
-        replica.wipe().context("empty the data folder")?;
+        replica.wipe().context("empty the data directory")?;
         let backup = backup.to_str().context("the path is not valid UTF-8")?;
         replica.command(&["backup", "restore", backup]).await?;
         self.up(index).await.map(drop)
     }
 
-    /// Empties the data folder of a stopped replica and joins it to the running cluster as a new
+    /// Empties the data directory of a stopped replica and joins it to the running cluster as a new
     /// replica.
     pub async fn rejoin(&mut self, index: usize) -> Result<()> {
         let (_, asked) = self.running().next().context("no replica runs")?;

@@ -8,9 +8,9 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 
-/// Compiles C source text to the library `name` in `folder`. Returns its path.
-pub(super) fn compile(folder: &Path, name: &str, text: &str) -> Result<PathBuf> {
-    let [source, library] = ["c", "so"].map(|ending| folder.join(name).with_extension(ending));
+/// Compiles C source text to the library `name` in `dir`. Returns its path.
+pub(super) fn compile(dir: &Path, name: &str, text: &str) -> Result<PathBuf> {
+    let [source, library] = ["c", "so"].map(|ending| dir.join(name).with_extension(ending));
     fs::write(&source, text)?;
     let mut compiler = Command::new("cc");
     compiler.args(["-shared", "-fPIC", "-o"]);

@@ -1,4 +1,4 @@
-//! One replica process with its folder and configuration.
+//! One replica process with its directory and configuration.
 
 use std::{
     fs,
@@ -44,7 +44,7 @@ const PROBE_LIMIT: Duration = Duration::from_secs(10);
 pub struct Replica {
     index: usize,
     name: String,
-    folder: PathBuf,
+    dir: PathBuf,
     executable: PathBuf,
     process: Option<Process>,
     starts: usize,
@@ -74,7 +74,7 @@ const CLOCK_WALL_ONLY: &str = "DONT_FAKE_MONOTONIC=1";
 const CLOCK_FILES: &str = "NO_FAKE_STAT=1";
 
 impl Replica {
-    /// Writes the configuration of replica `index` into its own folder below `root`.
+    /// Writes the configuration of replica `index` into its own directory below `root`.
     pub(super) fn prepare(
         root: &Path,
         index: usize,
@@ -82,8 +82,8 @@ impl Replica {
         options: &Options,
     ) -> Result<Self> {
         let name = NAMES.get(index).context("too many replicas: at most six are supported")?;
-        let folder = root.join(name);
-        fs::create_dir(&folder)?;
+        let dir = root.join(name);
+        fs::create_dir(&dir)?;
         let mut names = String::new();
         if options.proxied {
             names += &links::hosts(index, &NAMES)?;
@@ -91,21 +91,21 @@ impl Replica {
         if let Some(count) = options.expect {
             names += &config::peers_hosts(count);
         }
-        let hosts = (!names.is_empty()).then(|| folder.join("hosts"));
+        let hosts = (!names.is_empty()).then(|| dir.join("hosts"));
         if let Some(file) = &hosts {
             fs::write(file, names)?;
         }
-        let clock = options.own_clock.then(|| folder.join("clock"));
+        let clock = options.own_clock.then(|| dir.join("clock"));
         if let Some(missing) = Program::Faketime.missing().filter(|_| options.own_clock) {
             bail!("wall clock faults need {missing}");
         }
         if let Some(mib) = options.disk_mib {
-            let data = folder.join("data");
+            let data = dir.join("data");
             fs::create_dir(&data)?;
             netns::mount_small(&data, mib)?;
         }
-        let slow_sync = options.slow_sync.then(|| SlowSync::prepare(&folder));
-        let leap = options.leap.then(|| Leap::prepare(&folder));
+        let slow_sync = options.slow_sync.then(|| SlowSync::prepare(&dir));
+        let leap = options.leap.then(|| Leap::prepare(&dir));
         let replica = Self {
             index,
             name: (*name).to_owned(),
@@ -113,7 +113,7 @@ impl Replica {
             clock,
             slow_sync: slow_sync.transpose()?,
             leap: leap.transpose()?,
-            folder,
+            dir,
             executable: executable.to_owned(),
             process: None,
             starts: 0,
@@ -127,8 +127,8 @@ impl Replica {
 
     /// Writes the configuration file, which the next start reads.
     pub(super) fn configure(&self, options: &Options) -> Result<()> {
-        let text = config::text(self.index, &self.name, &self.folder, options);
-        fs::write(self.folder.join("config.yaml"), text).context("write the configuration")
+        let text = config::text(self.index, &self.name, &self.dir, options);
+        fs::write(self.dir.join("config.yaml"), text).context("write the configuration")
     }
 
     /// Sets the executable for the next start.
@@ -141,14 +141,14 @@ impl Replica {
         &self.name
     }
 
-    /// Returns the folder with configuration, data, socket and logs.
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    /// Returns the directory with configuration, data, socket and logs.
+    pub fn dir(&self) -> &Path {
+        &self.dir
     }
 
-    /// Returns the data folder.
+    /// Returns the data directory.
     pub fn data(&self) -> PathBuf {
-        self.folder.join("data")
+        self.dir.join("data")
     }
 
     /// Sets the replica's wall clock, also for later starts. A running process has the new time
@@ -174,8 +174,8 @@ impl Replica {
     /// Configures the replica to join with this token when it starts without data. The first
     /// replica of the cluster has no `join_token_file` setting, so it is added.
     pub(super) fn write_token(&self, token: &str) -> Result<()> {
-        fs::write(self.folder.join("join-token"), token)?;
-        let file = self.folder.join("config.yaml");
+        fs::write(self.dir.join("join-token"), token)?;
+        let file = self.dir.join("config.yaml");
         let config = fs::read_to_string(&file)?;
         if !config.contains("join_token_file") {
             let named =
@@ -185,7 +185,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Empties the data folder, if there is one.
+    /// Empties the data directory, if there is one.
     pub fn wipe(&self) -> Result<()> {
         let data = self.data();
         if !data.exists() {
@@ -223,7 +223,7 @@ impl Replica {
 
     /// Returns the path of the local socket.
     pub fn socket(&self) -> PathBuf {
-        self.folder.join("replica.sock")
+        self.dir.join("replica.sock")
     }
 
     /// Returns true if the test has started the process and not stopped it.
@@ -256,12 +256,12 @@ impl Replica {
         ensure!(self.process.is_none(), "replica {} is already running", self.name);
         self.starts += 1;
         let mut command = self.launcher();
-        command.arg("serve").arg("--config").arg(self.folder.join("config.yaml"));
-        let trusted = self.folder.parent().map(certificate::certificate);
+        command.arg("serve").arg("--config").arg(self.dir.join("config.yaml"));
+        let trusted = self.dir.parent().map(certificate::certificate);
         if let Some(file) = trusted.filter(|file| file.exists()) {
             command.env("SSL_CERT_FILE", file);
         }
-        let log = self.folder.join(format!("log.{}", self.starts));
+        let log = self.dir.join(format!("log.{}", self.starts));
         self.process = Some(Process::start(&format!("replica {}", self.name), command, &log)?);
         Ok(())
     }
@@ -280,8 +280,8 @@ impl Replica {
         }
         let mut libraries = Vec::new();
         if let Some(clock) = &self.clock {
-            // `/dev/shm` must stay visible if it contains the data folder.
-            if !self.folder.starts_with("/dev/shm") {
+            // `/dev/shm` must stay visible if it contains the data directory.
+            if !self.dir.starts_with("/dev/shm") {
                 command.args(["sh", "-c", WITH_EMPTY_MEMORY, "sh"]);
             }
             command.args(["env", CLOCK_SECONDS, CLOCK_WALL_ONLY, CLOCK_FILES]);
@@ -316,9 +316,8 @@ impl Replica {
             let ended = process.try_status();
             (ready || ended.is_some()).then_some(ended)
         });
-        let (ended, took) =
-            ready.await.with_context(|| format!("see {}", self.folder.display()))?;
-        ensure!(ended.is_none(), "replica {} exited: see {}", self.name, self.folder.display());
+        let (ended, took) = ready.await.with_context(|| format!("see {}", self.dir.display()))?;
+        ensure!(ended.is_none(), "replica {} exited: see {}", self.name, self.dir.display());
         Ok(took)
     }
 
@@ -375,7 +374,7 @@ impl Replica {
             .args(words)
             .args(["--output", "json", "--force"])
             .arg("--config")
-            .arg(self.folder.join("config.yaml"))
+            .arg(self.dir.join("config.yaml"))
             .kill_on_drop(true);
         let done = tokio::time::timeout(COMMAND_LIMIT, command.output());
         let words = words.join(" ");

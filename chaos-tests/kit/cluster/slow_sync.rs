@@ -27,10 +27,10 @@ impl SlowSync {
     /// Delay that lasts until [`Self::end`].
     pub const HUNG: Duration = Duration::from_secs(24 * 3600);
 
-    /// Compiles the library in the folder of a replica.
-    pub(super) fn prepare(folder: &Path) -> Result<Self> {
-        let library = preload::compile(folder, "slow_sync", SOURCE)?;
-        let file = folder.join("sync-delay");
+    /// Compiles the library in the directory of a replica.
+    pub(super) fn prepare(dir: &Path) -> Result<Self> {
+        let library = preload::compile(dir, "slow_sync", SOURCE)?;
+        let file = dir.join("sync-delay");
         Ok(Self { library, file })
     }
 

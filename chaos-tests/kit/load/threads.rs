@@ -78,14 +78,14 @@ struct Threads(HashMap<PathBuf, Counters>);
 
 impl Threads {
     fn read(&mut self, pid: u32) -> Result<Counters> {
-        let folder = format!("/proc/{pid}/task");
-        for thread in fs::read_dir(&folder).with_context(|| format!("read {folder}"))? {
+        let dir = format!("/proc/{pid}/task");
+        for thread in fs::read_dir(&dir).with_context(|| format!("read {dir}"))? {
             let thread = thread?.path();
             if let Some(counters) = read_thread(&thread) {
                 self.0.insert(thread, counters);
             }
         }
-        ensure!(!self.0.is_empty(), "no scheduler statistics in {folder}");
+        ensure!(!self.0.is_empty(), "no scheduler statistics in {dir}");
         Ok(Counters {
             cpu: self.0.values().map(|thread| thread.cpu).sum(),
             wake_ups: self.0.values().map(|thread| thread.wake_ups).sum(),
@@ -94,9 +94,9 @@ impl Threads {
 }
 
 /// Returns `None` if the thread has exited.
-fn read_thread(folder: &Path) -> Option<Counters> {
+fn read_thread(dir: &Path) -> Option<Counters> {
     let number = |text: &str| text.split_whitespace().next()?.parse().ok();
-    let read = |name| fs::read_to_string(folder.join(name)).ok();
+    let read = |name| fs::read_to_string(dir.join(name)).ok();
     Some(Counters {
         cpu: Duration::from_nanos(number(&read("schedstat")?)?),
         wake_ups: number(read("status")?.split_once("\nvoluntary_ctxt_switches:")?.1)?,

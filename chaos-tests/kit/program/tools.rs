@@ -33,7 +33,7 @@ pub(super) fn path(name: &str, clients: &Path) -> PathBuf {
         return clients.join(row.path.replace("{version}", version(name)));
     }
     let found = match row.path.split_once("/*/") {
-        Some((parent, rest)) => in_any_folder(parent, rest),
+        Some((parent, rest)) => in_any_dir(parent, rest),
         None => in_path(&row.path),
     };
     found.unwrap_or_else(|| PathBuf::from(&row.path))
@@ -57,16 +57,16 @@ fn select(name: &str) -> (&'static Row, Option<&str>) {
     }
 }
 
-fn in_any_folder(parent: &str, rest: &str) -> Option<PathBuf> {
-    let folders = Path::new(parent).read_dir().ok()?.flatten();
-    let paths = folders.map(|folder| folder.path().join(rest));
+fn in_any_dir(parent: &str, rest: &str) -> Option<PathBuf> {
+    let dirs = Path::new(parent).read_dir().ok()?.flatten();
+    let paths = dirs.map(|dir| dir.path().join(rest));
     paths.filter(|path| path.exists()).max()
 }
 
 fn in_path(command: &str) -> Option<PathBuf> {
     env::split_paths(&env::var_os("PATH")?)
         .chain([PathBuf::from("/usr/sbin")])
-        .map(|folder| folder.join(command))
+        .map(|dir| dir.join(command))
         .find(|path| path.is_file())
 }
 

@@ -24,7 +24,7 @@ const TIERS: &str = "HYDRASCALE_TIERS";
 /// Environment variable that runs no scenario, and prints a line for each scenario of the tiers:
 /// its name, its tools and the reason why it is skipped, separated by tabs.
 const DESCRIBE: &str = "HYDRASCALE_CHAOS_DESCRIBE";
-/// Environment variable for the folder in which scenarios record their times and failures.
+/// Environment variable for the directory in which scenarios record their times and failures.
 const RECORDS: &str = "HYDRASCALE_TEST_RECORDS";
 /// Number of lines of an error that the summary of a test run shows.
 const ERROR_LINES: usize = 6;
@@ -108,7 +108,7 @@ fn run_process(name: &str) -> Result<()> {
     let seed = seed()?;
     let scratch = new_scratch()?;
     let place = format!("{SEED}={seed}, logs in {}", scratch.path().display());
-    // Printed first, because Ctrl-C stops this process and leaves the folder.
+    // Printed first, because Ctrl-C stops this process and leaves the directory.
     println!("{place}");
     let mut command = netns::command_inside()?;
     command.env(SCENARIO, name).env(SCRATCH, scratch.path());
@@ -133,10 +133,10 @@ fn failure(name: &str, place: &str, error: &str) -> String {
 
 /// Appends a line to a file of this test run, if the run keeps records.
 pub(super) fn record(file: &str, line: &str) -> Result<()> {
-    let Some(folder) = variable(RECORDS) else {
+    let Some(dir) = variable(RECORDS) else {
         return Ok(());
     };
-    let path = Path::new(&folder).join(file);
+    let path = Path::new(&dir).join(file);
     let file = File::options().create(true).append(true).open(&path);
     // One write, so that the lines of parallel scenarios do not mix.
     let written = file.and_then(|mut file| file.write_all(format!("{line}\n").as_bytes()));

@@ -48,12 +48,12 @@ pub struct Browser {
 }
 
 impl Browser {
-    /// Starts a browser without waiting for it. `name` names its folder and log.
+    /// Starts a browser without waiting for it. `name` names its directory and log.
     pub fn start(context: &Context, name: &str) -> Result<Self> {
-        let folder = context.scratch().join(name);
-        let mut command = node::command(include_str!("../../node/browser.js"), &folder)?;
+        let dir = context.scratch().join(name);
+        let mut command = node::command(include_str!("../../node/browser.js"), &dir)?;
         command.arg(Program::Chromium.path()).arg(balancer_address().to_string());
-        let process = Process::start(name, command, &folder.with_extension("log"))?;
+        let process = Process::start(name, command, &dir.with_extension("log"))?;
         Ok(Self { process })
     }
 

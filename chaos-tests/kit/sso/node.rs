@@ -7,16 +7,16 @@ use tokio::process::Command;
 
 use crate::program::Program;
 
-/// Returns a command that runs `source` and keeps all its files in `folder`.
-pub fn command(source: &str, folder: &Path) -> Result<Command> {
-    fs::create_dir_all(folder)?;
-    fs::write(folder.join("main.cjs"), source)?;
+/// Returns a command that runs `source` and keeps all its files in `dir`.
+pub fn command(source: &str, dir: &Path) -> Result<Command> {
+    fs::create_dir_all(dir)?;
+    fs::write(dir.join("main.cjs"), source)?;
     let mut command = Command::new("node");
     command
         .arg("main.cjs")
-        .current_dir(folder)
+        .current_dir(dir)
         .env("NODE_PATH", Program::NodePackages.path())
-        .env("HOME", folder)
-        .env("TMPDIR", folder);
+        .env("HOME", dir)
+        .env("TMPDIR", dir);
     Ok(command)
 }

@@ -20,7 +20,7 @@ const START_LIMIT: Duration = Duration::from_secs(60);
 /// user name `carol`, the verified address `carol@example.com` and no groups.
 pub struct Provider {
     issuer: &'static str,
-    folder: PathBuf,
+    dir: PathBuf,
     delay: Duration,
     process: Option<Process>,
 }
@@ -35,7 +35,7 @@ impl Provider {
     pub async fn start(context: &Context, delay: Duration) -> Result<Self> {
         let provider = Self {
             issuer: Self::ISSUER,
-            folder: context.scratch().join("provider"),
+            dir: context.scratch().join("provider"),
             delay,
             process: None,
         };
@@ -46,7 +46,7 @@ impl Provider {
     pub async fn start_next(context: &Context) -> Result<Self> {
         let provider = Self {
             issuer: Self::NEXT_ISSUER,
-            folder: context.scratch().join("next-provider"),
+            dir: context.scratch().join("next-provider"),
             delay: Duration::ZERO,
             process: None,
         };
@@ -90,10 +90,10 @@ impl Provider {
             "client_secret": CLIENT_SECRET,
             "redirect_uris": callbacks,
         });
-        let mut command = node::command(include_str!("../../node/provider.js"), &self.folder)?;
+        let mut command = node::command(include_str!("../../node/provider.js"), &self.dir)?;
         let delay = self.delay.as_millis().to_string();
         command.args([self.issuer, &client.to_string(), &delay]);
-        let log = self.folder.with_extension("log");
+        let log = self.dir.with_extension("log");
         self.process = Some(Process::start("provider", command, &log)?);
         let address = self.issuer.trim_start_matches("http://");
         let listens = async || TcpStream::connect(address).await.ok().map(drop);
@@ -103,7 +103,7 @@ impl Provider {
 
     /// Restarts the provider with a new signing key. The old key is no longer published.
     pub async fn rotate_keys(&mut self) -> Result<()> {
-        fs::remove_file(self.folder.join("key.pem"))?;
+        fs::remove_file(self.dir.join("key.pem"))?;
         self.restart().await
     }
 
@@ -117,7 +117,7 @@ impl Provider {
 
     /// Sets `name`, `preferred_username`, `picture`, `email` or `email_verified` of an account.
     pub fn set_claim(&self, account: &str, claim: &str, value: impl Into<Value>) -> Result<()> {
-        let file = self.folder.join(format!("{account}.account"));
+        let file = self.dir.join(format!("{account}.account"));
         let stored = fs::read_to_string(&file).unwrap_or_else(|_| "{}".to_owned());
         let mut claims: Map<String, Value> = serde_json::from_str(&stored)?;
         claims.insert(claim.to_owned(), value.into());

@@ -2,7 +2,7 @@
 const { createCompany } = require('./company');
 const { administer, ask, clientSees, createKey, leader } = require('./fixture');
 
-const FOLDER = `${__dirname}/../../../deploy/docs/pictures`;
+const DIR = `${__dirname}/../../../deploy/docs/pictures`;
 /** Official clients that join the company: their user or their tag. The last one is the router. */
 const CLIENTS = {
   'ada-desktop': 'ada.lovelace',
@@ -25,7 +25,7 @@ module.exports = async ({ open }) => {
   async function take(name, person = admin) {
     await person.settle();
     await person.page.mouse.move(0, 0);
-    await person.page.screenshot({ path: `${FOLDER}/${name}.png` });
+    await person.page.screenshot({ path: `${DIR}/${name}.png` });
   }
   await ask({ setGroups: ['carol', ['ops']] });
   await admin.signInAs('carol');

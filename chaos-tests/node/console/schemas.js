@@ -2,7 +2,7 @@
 const assert = require('node:assert/strict');
 const fs = require('node:fs');
 
-const FOLDER = `${__dirname}/../../../src/console/schemas`;
+const DIR = `${__dirname}/../../../src/console/schemas`;
 
 /** Returns the schemas of an OpenAPI document, one in each line, without their descriptions. */
 function format({ components }) {
@@ -13,7 +13,7 @@ function format({ components }) {
 
 async function checkSchemas({ page, serverUrl }) {
   for (const version of ['v1', 'v2']) {
-    const file = `${FOLDER}/${version}.json`;
+    const file = `${DIR}/${version}.json`;
     const text = format(await (await page.request.get(`${serverUrl}/api/${version}/openapi.json`)).json());
     if (process.env.UPDATE_GOLDENS) fs.writeFileSync(file, text);
     assert.ok(fs.readFileSync(file, 'utf8') === text, `${file} is outdated: run this with UPDATE_GOLDENS=1`);

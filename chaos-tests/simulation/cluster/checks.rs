@@ -126,12 +126,12 @@ fn check_backup(replicas: &Replicas, backup: &[u8]) {
     }
 }
 
-/// Restores a backup into RocksDB in `folder`, and compares the state with the ledger.
-pub(super) fn check_restore(replicas: &Replicas, folder: &Path) {
+/// Restores a backup into RocksDB in `dir`, and compares the state with the ledger.
+pub(super) fn check_restore(replicas: &Replicas, dir: &Path) {
     let backup = replicas.with(1, |host| host.disk.backup(CLOCK_MS));
     let Ok(backup) = backup else { return };
     let machine = Machine::new();
-    let config = ReplicaConfig::new(folder.join("restored"), "restored", "restored:1");
+    let config = ReplicaConfig::new(dir.join("restored"), "restored", "restored:1");
     // RocksDB needs the real clocks, which another thread has.
     let restoring = || restore(&config, backup.as_slice(), &machine);
     let restored = std::thread::scope(|scope| scope.spawn(restoring).join());

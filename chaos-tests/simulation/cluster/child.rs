@@ -13,7 +13,7 @@ use super::{entropy, scenario};
 use crate::log::shrink_and_save;
 use crate::series::Report;
 
-/// Environment variable with the plan and the folder for the child process.
+/// Environment variable with the plan and the directory for the child process.
 const ORDER: &str = "HYDRASCALE_SIM_ORDER";
 /// Test that the child process runs.
 const CHILD: &str = "cluster::child::one_simulation";
@@ -26,10 +26,10 @@ const STACK_BYTES: usize = 64 << 20;
 
 /// Runs the simulation of a plan.
 pub(super) fn simulate(plan: &Plan, planted: Option<Bug>) -> Report {
-    let folder = tempfile::tempdir_in("/dev/shm")
+    let dir = tempfile::tempdir_in("/dev/shm")
         .or_else(|_| tempfile::tempdir())
-        .expect("a temporary folder can be created");
-    let order = serde_json::to_string(&(plan, folder.path())).expect("a plan can be serialised");
+        .expect("a temporary directory can be created");
+    let order = serde_json::to_string(&(plan, dir.path())).expect("a plan can be serialised");
     let program = std::env::current_exe().expect("path of the test program is known");
     let ran = Command::new(program)
         .args(["--exact", CHILD, "--ignored", "--nocapture"])
@@ -56,16 +56,16 @@ fn one_simulation() {
     let Ok(order) = std::env::var(ORDER) else {
         return;
     };
-    let (plan, folder): (Plan, PathBuf) = serde_json::from_str(&order).unwrap();
+    let (plan, dir): (Plan, PathBuf) = serde_json::from_str(&order).unwrap();
     entropy::limit_processor_time(PROCESSOR_TIME_MAX);
     // A new thread has drawn no random numbers from the system yet.
     let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
-    let running = thread.spawn(move || run(&plan, &folder)).unwrap();
+    let running = thread.spawn(move || run(&plan, &dir)).unwrap();
     let report = serde_json::to_string(&running.join().unwrap()).unwrap();
     println!("{MARK}{report}");
 }
 
-fn run(plan: &Plan, folder: &Path) -> Report {
+fn run(plan: &Plan, dir: &Path) -> Report {
     world::begin(plan.seed);
     // Always active, so that logging does not change the simulation.
     tracing_subscriber::fmt()
@@ -79,7 +79,7 @@ fn run(plan: &Plan, folder: &Path) -> Report {
         print(panicked);
         violation(format!("no panic: {panicked}"));
     }));
-    let (mut report, wrong_log) = scenario::run(plan, folder);
+    let (mut report, wrong_log) = scenario::run(plan, dir);
     let is_real = matches!(hydrascale_machine::chosen_bug(), Ok(None));
     if let Some(log) = wrong_log.filter(|_| is_real) {
         let name = format!("cluster-{}", plan.seed);

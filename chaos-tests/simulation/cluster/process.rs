@@ -151,12 +151,12 @@ async fn start_replica(
 }
 
 fn config(replicas: &Arc<Replicas>, id: u64) -> ReplicaConfig {
-    let (folder, starts) = replicas.with(id, |host| (host.folder.clone(), host.starts));
+    let (dir, starts) = replicas.with(id, |host| (host.dir.clone(), host.starts));
     let mut name = simulation::name(id);
     if starts >= STARTS_PER_NAME {
         name = format!("{name}-{}", starts / STARTS_PER_NAME);
     }
-    let mut config = ReplicaConfig::new(folder, name, simulation::address(id));
+    let mut config = ReplicaConfig::new(dir, name, simulation::address(id));
     config.snapshot_every = replicas.plan.snapshot_every;
     config.log_kept = replicas.plan.snapshot_every / 3;
     config.request_timeout = Duration::from_millis(replicas.plan.request_timeout_ms);

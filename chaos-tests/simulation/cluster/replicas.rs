@@ -33,14 +33,14 @@ pub(crate) struct Replicas {
     hosts: Mutex<BTreeMap<u64, Host>>,
     /// Operations on hosts to execute between two steps.
     orders: Mutex<Vec<Order>>,
-    folder: PathBuf,
+    dir: PathBuf,
 }
 
 /// Disk and clock of a replica, and its process if it is running.
 #[derive(Default)]
 pub(super) struct Host {
     pub(super) disk: Disk,
-    pub(super) folder: PathBuf,
+    pub(super) dir: PathBuf,
     /// Longest duration of half a sync.
     pub(super) sync_time: Duration,
     /// True if the process that started last syncs for each append.
@@ -87,18 +87,18 @@ impl Keep {
 }
 
 impl Replicas {
-    /// Creates the replicas of a plan, with their files in `folder`; none is running.
-    pub(super) fn create(plan: &Plan, folder: &Path) -> Arc<Self> {
-        let secrets = Secrets::create(folder);
+    /// Creates the replicas of a plan, with their files in `dir`; none is running.
+    pub(super) fn create(plan: &Plan, dir: &Path) -> Arc<Self> {
+        let secrets = Secrets::create(dir);
         let ids: Vec<u64> = (1..=plan.voters).collect();
         let host = |id: &u64| {
             let host = Host {
-                folder: folder.join(format!("{id}-0")),
+                dir: dir.join(format!("{id}-0")),
                 sync_time: DISK,
                 skew_ms: random(0..500).cast_signed(),
                 ..Host::default()
             };
-            secrets.certify(*id, &ids, &host.folder);
+            secrets.certify(*id, &ids, &host.dir);
             (*id, host)
         };
         Arc::new(Self {
@@ -110,7 +110,7 @@ impl Replicas {
             secrets,
             voted: broadcast::Sender::new(64),
             orders: Mutex::default(),
-            folder: folder.to_owned(),
+            dir: dir.to_owned(),
         })
     }
 
@@ -198,7 +198,7 @@ impl Replicas {
         std::mem::take(&mut *self.orders.lock())
     }
 
-    /// Replaces the disk and the folder of a replica by copies, as a crash leaves them.
+    /// Replaces the disk and the directory of a replica by copies, as a crash leaves them.
     pub(super) fn forget_unsynced(&self, id: u64, keep: Keep) {
         self.with(id, |host| {
             let unsynced = host.disk.unsynced();
@@ -209,9 +209,9 @@ impl Replicas {
             };
             note(&[2, id, unsynced as u64, kept as u64]);
             host.disk = host.disk.crash(kept);
-            let folder = self.folder.join(format!("{id}-{}", random(1..u64::MAX)));
-            copy(&host.folder, &folder).expect("the folder can be copied");
-            host.folder = folder;
+            let dir = self.dir.join(format!("{id}-{}", random(1..u64::MAX)));
+            copy(&host.dir, &dir).expect("the directory can be copied");
+            host.dir = dir;
         });
     }
 }

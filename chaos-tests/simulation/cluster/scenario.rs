@@ -28,13 +28,13 @@ const RESTORE_EVERY: u64 = 8;
 /// Minimum number of answered proposals for a meaningful result.
 const ANSWERS_MIN: u64 = 30;
 
-/// Runs a plan with its files in `folder`. Returns the log too if it violates an invariant by itself.
-pub(super) fn run(plan: &Plan, folder: &Path) -> (Report, Option<Vec<Entry>>) {
-    let replicas = Replicas::create(plan, folder);
+/// Runs a plan with its files in `dir`. Returns the log too if it violates an invariant by itself.
+pub(super) fn run(plan: &Plan, dir: &Path) -> (Report, Option<Vec<Entry>>) {
+    let replicas = Replicas::create(plan, dir);
     hosts::run(&replicas, observe(Arc::clone(&replicas)));
     if !world::has_violation() && plan.lasting.is_none() && plan.seed.is_multiple_of(RESTORE_EVERY)
     {
-        check_restore(&replicas, folder);
+        check_restore(&replicas, dir);
     }
     let mut counts = world::counts();
     counts.insert("simulated seconds".to_owned(), world::passed().as_secs());

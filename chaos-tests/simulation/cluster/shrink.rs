@@ -51,7 +51,7 @@ fn smaller(plan: &Plan) -> Vec<Plan> {
     plans
 }
 
-/// Writes a plan to the temporary folder; returns its path.
+/// Writes a plan to the temporary directory; returns its path.
 pub(super) fn save(plan: &Plan) -> PathBuf {
     let path = std::env::temp_dir().join(format!("hydrascale-seed-{}.json", plan.seed));
     let text = serde_json::to_string_pretty(plan).expect("a plan can be serialised");
@@ -66,11 +66,11 @@ pub(super) fn saved() -> Vec<(PathBuf, Plan)> {
         let plan = serde_json::from_str(&text).expect("a saved plan is valid");
         (entry.path(), plan)
     };
-    let entries = fs::read_dir(folder()).expect("the folder of saved plans can be read");
+    let entries = fs::read_dir(dir()).expect("the directory of saved plans can be read");
     entries.flatten().map(read).collect()
 }
 
-fn folder() -> PathBuf {
+fn dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("cluster/regressions")
 }
 

@@ -80,8 +80,8 @@ fn days_of_joins_and_absences_prune_nodes_and_pass_on_names() {
 
 #[test]
 fn regression_files_keep_the_invariants() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("log/regressions");
-    for entry in fs::read_dir(folder).unwrap() {
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("log/regressions");
+    for entry in fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         let log = file::read(&fs::read_to_string(&path).unwrap())
             .unwrap_or_else(|error| panic!("{}: {error}", path.display()));

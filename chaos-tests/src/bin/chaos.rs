@@ -57,9 +57,9 @@ enum Command {
 
 #[derive(Args)]
 struct LongArguments {
-    /// Folder for the state of the series and for histories of runs that are not green.
+    /// Directory for the state of the series and for histories of runs that are not green.
     #[arg(long)]
-    folder: PathBuf,
+    dir: PathBuf,
     /// Number of runs, each of about two minutes. A void run does not count.
     #[arg(long, default_value_t = 40, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     runs: u64,
@@ -144,7 +144,7 @@ fn fault_run(arguments: &RunArguments) -> ExitCode {
 
 fn series(arguments: LongArguments) -> Result<ExitCode> {
     let series = Series {
-        folder: arguments.folder,
+        dir: arguments.dir,
         runs: arguments.runs,
         seed: arguments.seed,
         jobs: arguments.jobs,

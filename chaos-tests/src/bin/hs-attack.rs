@@ -1,6 +1,6 @@
 //! Runs all attacks with production timers, and prints their table.
 //!
-//! The argument is a folder for the rows. An attack that has a row there is not run again.
+//! The argument is a directory for the rows. An attack that has a row there is not run again.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command")]
 
@@ -23,24 +23,24 @@ use serde_json::json;
 const DURATION: Duration = Duration::from_secs(10);
 
 fn main() -> ExitCode {
-    let Some(folder) = env::args_os().nth(1).map(PathBuf::from) else {
-        eprintln!("usage: hs-attack FOLDER");
+    let Some(dir) = env::args_os().nth(1).map(PathBuf::from) else {
+        eprintln!("usage: hs-attack DIR");
         return ExitCode::FAILURE;
     };
-    runner::alone("hs-attack", 0, |context| run_all(context, folder).boxed_local())
+    runner::alone("hs-attack", 0, |context| run_all(context, dir).boxed_local())
 }
 
-async fn run_all(context: Context, folder: PathBuf) -> Result<ExitCode> {
+async fn run_all(context: Context, dir: PathBuf) -> Result<ExitCode> {
     attack::set_up_sources()?;
-    fs::create_dir_all(&folder)?;
+    fs::create_dir_all(&dir)?;
     let mut table = TABLE_HEAD.to_owned();
     let mut failures = Vec::new();
     for attack in ATTACKS {
         let name = format!("{}-{}", attack.name.replace([' ', '/'], "-"), attack.port);
-        let file = folder.join(&name);
+        let file = dir.join(&name);
         if !file.exists() {
             runner::wait_until_alone().await?;
-            let context = context.in_subfolder(&name)?;
+            let context = context.in_subdir(&name)?;
             match attack::run(&context, attack, Options::PRODUCTION, DURATION).await {
                 Ok(figures) => {
                     context.step(figures.row(attack).trim_end());
@@ -56,7 +56,7 @@ async fn run_all(context: Context, folder: PathBuf) -> Result<ExitCode> {
         table += &fs::read_to_string(file).unwrap_or_default();
     }
     print!("{table}");
-    // The folder of the executable has the name of its build, such as `release` or `debug`.
+    // The directory of the executable has the name of its build, such as `release` or `debug`.
     let server = Program::Server.path();
     let build = server.iter().nth_back(1).map(OsStr::to_string_lossy);
     results::write("attacks", &json!({"build": build, "table": table, "failures": failures}))?;

@@ -47,13 +47,13 @@ pub enum Fault {
     FillDisk(usize),
     /// A file of this replica is damaged while it is stopped.
     Damage(usize, Damage),
-    /// The data folder of this replica goes back in time.
+    /// The data directory of this replica goes back in time.
     Rollback(usize, Rollback),
     /// All of these faults at once.
     All(Vec<Self>),
 }
 
-/// Return of a replica with an old copy of its data folder.
+/// Return of a replica with an old copy of its data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rollback {
     /// State of the replica while the copy is made.
@@ -341,7 +341,7 @@ impl fmt::Display for Fault {
             Self::Rollback(victim, Rollback { copy_of, starts }) => {
                 write!(
                     f,
-                    "start {victim} {starts} times with an old copy of its folder ({copy_of:?})"
+                    "start {victim} {starts} times with an old copy of its directory ({copy_of:?})"
                 )
             }
             Self::All(parts) => {

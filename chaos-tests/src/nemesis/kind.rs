@@ -50,8 +50,8 @@ pub enum Nemesis {
     Torn,
     /// Steps a replica's wall clock several times, forwards or backwards, by a millisecond to years.
     ClockStep,
-    /// Puts an old copy of its data folder back on a replica, starts the replica several times, and
-    /// replaces it.
+    /// Puts an old copy of its data directory back on a replica, starts the replica several times,
+    /// and replaces it.
     Rollback,
     /// Gives all links between replicas the latency of links between regions.
     Latency,

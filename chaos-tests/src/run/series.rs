@@ -30,7 +30,7 @@ const SECONDS: u64 = 45;
 const NEMESES: usize = 4;
 /// Workloads of every fifth run. Tailnet Lock and ACME exclude some of the workloads of `all`.
 const LOCK_AND_ACME: &str = "users,policy,nodes,netmap,credentials,scim,webhooks,lock,acme";
-/// File with the results, in the folder of the series.
+/// File with the results, in the directory of the series.
 const STATE_FILE: &str = "done.jsonl";
 /// Environment variable for the name of the tested commit. `.ci/report` sets it.
 const COMMIT: &str = "HYDRASCALE_COMMIT";
@@ -42,8 +42,8 @@ const ATTEMPTS: [u64; 3] = [0, 100_000, 200_000];
 /// Series of fault runs.
 #[derive(Clone, Debug)]
 pub struct Series {
-    /// Folder for the results and for histories of runs that are not green.
-    pub folder: PathBuf,
+    /// Directory for the results and for histories of runs that are not green.
+    pub dir: PathBuf,
     /// Number of runs.
     pub runs: u64,
     /// Seed of the first run; each further run uses the next number.
@@ -55,9 +55,9 @@ pub struct Series {
 impl Series {
     /// Performs all runs that have no result yet. Returns true if all runs are green.
     pub fn run(&self) -> Result<bool> {
-        fs::create_dir_all(&self.folder)?;
+        fs::create_dir_all(&self.dir)?;
         let commit = env::var(COMMIT).unwrap_or_else(|_| UNKNOWN.to_owned());
-        let tested = Executables::copy(&self.folder, commit)?;
+        let tested = Executables::copy(&self.dir, commit)?;
         let mut earlier = self.done()?;
         earlier.retain(|one| one.commit == tested.commit && one.commit != UNKNOWN);
         let waiting = Mutex::new(draws(self.seed, self.runs).into_iter());
@@ -73,7 +73,7 @@ impl Series {
             let mut ended = workers.into_iter().map(ScopedJoinHandle::join);
             ended.try_for_each(|one| one.unwrap_or_else(|panic| resume_unwind(panic)))
         })?;
-        fs::remove_dir_all(&tested.folder)?;
+        fs::remove_dir_all(&tested.dir)?;
         let green = done.lock().iter().filter(|one| one.is_green()).count() as u64;
         println!("{green} of {} runs are green", self.runs);
         Ok(green == self.runs)
@@ -116,7 +116,7 @@ impl Series {
     }
 
     fn state(&self) -> PathBuf {
-        self.folder.join(STATE_FILE)
+        self.dir.join(STATE_FILE)
     }
 
     fn done(&self) -> Result<Vec<RunResult>> {
@@ -131,16 +131,16 @@ impl Series {
 
     /// Performs one run in a separate process, so that its namespace ends with it.
     fn one(&self, draw: &RunParameters, tested: &Executables) -> Result<RunResult> {
-        let Executables { folder, commit } = tested;
+        let Executables { dir, commit } = tested;
         let history = format!("{}-{commit}.jsonl", draw.seed);
-        let history = self.folder.join(history);
+        let history = self.dir.join(history);
         if history.exists() {
             // Left over from an interrupted run.
             fs::remove_file(&history)?;
         }
         let names: Vec<&str> = draw.nemeses.iter().map(|one| one.name()).collect();
-        let status = killed_with_parent(folder.join(HARNESS))
-            .env(SERVER, folder.join(REPLICA))
+        let status = killed_with_parent(dir.join(HARNESS))
+            .env(SERVER, dir.join(REPLICA))
             .args(["run", "--workload", draw.workloads, "--nemesis", &names.join(",")])
             .args(["--time", &SECONDS.to_string(), "--seed", &draw.seed.to_string()])
             .args(["--voters", &draw.voters.to_string(), "--history"])
@@ -163,9 +163,9 @@ impl Series {
 
 /// Copies of the executables of a series, so that a build in the meantime does not change them.
 struct Executables {
-    folder: PathBuf,
-    /// Commit of the working folder at the start of the series, from which they are assumed to be
-    /// built.
+    dir: PathBuf,
+    /// Commit of the working directory at the start of the series, from which they are assumed to
+    /// be built.
     commit: String,
 }
 
@@ -175,18 +175,17 @@ const REPLICA: &str = "hydrascale";
 
 impl Executables {
     fn copy(series: &Path, commit: String) -> Result<Self> {
-        let folder = series.join(format!("tested-{commit}"));
-        if folder.exists() {
+        let dir = series.join(format!("tested-{commit}"));
+        if dir.exists() {
             // Left over from an interrupted series.
-            fs::remove_dir_all(&folder)?;
+            fs::remove_dir_all(&dir)?;
         }
-        fs::create_dir(&folder)?;
+        fs::create_dir(&dir)?;
         let own = env::current_exe()?;
         for (from, name) in [(own, HARNESS), (Program::Server.path(), REPLICA)] {
-            fs::copy(&from, folder.join(name))
-                .with_context(|| format!("copy {}", from.display()))?;
+            fs::copy(&from, dir.join(name)).with_context(|| format!("copy {}", from.display()))?;
         }
-        Ok(Self { folder, commit })
+        Ok(Self { dir, commit })
     }
 }
 

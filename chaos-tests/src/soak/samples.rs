@@ -111,9 +111,9 @@ impl Sampler {
     }
 }
 
-/// Returns the size of the chosen files below a folder. Files may disappear meanwhile.
-fn size(folder: &Path, chosen: &dyn Fn(&Path) -> bool) -> u64 {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+/// Returns the size of the chosen files below a directory. Files may disappear meanwhile.
+fn size(dir: &Path, chosen: &dyn Fn(&Path) -> bool) -> u64 {
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let sizes = entries.map(|entry| match entry.metadata() {
         Ok(found) if found.is_dir() => size(&entry.path(), chosen),
         Ok(found) if chosen(&entry.path()) => found.len(),

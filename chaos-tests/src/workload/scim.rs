@@ -29,8 +29,8 @@ const CLIENTS: usize = 2;
 const PAUSE_MAX: Duration = Duration::from_millis(400);
 
 /// Writes the token, and returns the configuration of the provider.
-pub(super) fn configure(folder: &Path) -> Result<String> {
-    let file = folder.join("scim.token");
+pub(super) fn configure(dir: &Path) -> Result<String> {
+    let file = dir.join("scim.token");
     fs::write(&file, TOKEN)?;
     Ok(format!(
         "oidc:\n  issuer: {ISSUER}\n  client_id: chaos\n  client_secret: unused\n  \

@@ -100,7 +100,7 @@ pub(crate) async fn fill(path: &Path, left_mib: u32) -> Result<()> {
     let output = df.args(["--output=avail", "-B1"]).arg(path).output().await?;
     let output = String::from_utf8(output.stdout)?;
     let free: u64 = output.lines().last().context("no output of df")?.trim().parse()?;
-    ensure!(free <= u64::from(DISK_MIB * MIB), "the data folder is not on a small disk");
+    ensure!(free <= u64::from(DISK_MIB * MIB), "the data directory is not on a small disk");
     let mut zeros = io::repeat(0).take(free.saturating_sub(u64::from(left_mib * MIB)));
     match io::copy(&mut zeros, &mut file) {
         // The replica writes to the same disk.

@@ -93,8 +93,8 @@ pub(super) async fn install(hosts: &mut Hosts) -> Result<()> {
     let database = tempfile::NamedTempFile::new()?;
     rusqlite::Connection::open(&database)?.execute_batch(&format!("BEGIN; {ROWS} COMMIT;"))?;
     for host in ["r1", "other"] {
-        let folders = "mkdir -p /etc/headscale /etc/systemd/substitute /var/lib/headscale";
-        hosts.run(host, folders).await?;
+        let dirs = "mkdir -p /etc/headscale /etc/systemd/substitute /var/lib/headscale";
+        hosts.run(host, dirs).await?;
         for (path, text) in files {
             fs::write(hosts.path(host, path)?, text)?;
         }

@@ -15,7 +15,7 @@ bind() { # SOURCE TARGET
   mount --bind "$1" "$2"
 }
 
-# The files of this machine that the host needs may be in any of the folders that are hidden below.
+# The files of this machine that the host needs may be in any of the directories that are hidden below.
 stage=$PWD/opt
 mkdir "$stage"
 mount -t tmpfs -o mode=755 tmpfs "$stage"
@@ -31,11 +31,11 @@ ln -s /run var/run
 mount --bind var /var
 mount --rbind "$stage" /opt
 
-for folder in etc usr; do
-  mkdir /opt/$folder.{upper,work}
-  mount -t overlay -o lowerdir=/$folder,upperdir=/opt/$folder.upper,workdir=/opt/$folder.work overlay /$folder
+for dir in etc usr; do
+  mkdir /opt/$dir.{upper,work}
+  mount -t overlay -o lowerdir=/$dir,upperdir=/opt/$dir.upper,workdir=/opt/$dir.work overlay /$dir
 done
-for folder in /home /root /run; do mount -t tmpfs -o mode=755 tmpfs $folder; done
+for dir in /home /root /run; do mount -t tmpfs -o mode=755 tmpfs $dir; done
 mount -t tmpfs tmpfs /tmp
 for library in $libraries; do
   [ -e "$library" ] || bind /opt/library "$library"

@@ -41,7 +41,7 @@ pub(super) struct Hosts {
     holders: BTreeMap<String, Process>,
     /// Addresses of names, for all hosts.
     records: BTreeMap<String, &'static str>,
-    /// Folder that all hosts have as `/opt/shared`.
+    /// Directory that all hosts have as `/opt/shared`.
     shared: PathBuf,
 }
 
@@ -52,10 +52,10 @@ impl Hosts {
         let mut hosts = Self {
             holders: BTreeMap::new(),
             records: BTreeMap::from([("localhost".to_owned(), "127.0.0.1")]),
-            shared: context.in_subfolder("shared")?.scratch().to_owned(),
+            shared: context.in_subdir("shared")?.scratch().to_owned(),
         };
         for name in names {
-            let holder = start_host(&context.in_subfolder(name)?, name, &hosts.shared).await?;
+            let holder = start_host(&context.in_subdir(name)?, name, &hosts.shared).await?;
             fs::write(hosts.shared.join(name), holder.pid().to_string())?;
             hosts.holders.insert((*name).to_owned(), holder);
             hosts.point(name, address(name)?)?;

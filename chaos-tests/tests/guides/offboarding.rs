@@ -49,7 +49,7 @@ fn expect_last(reader: &Reader, texts: &[&str]) -> Result<()> {
 }
 
 async fn has_server(reader: &mut Reader) -> Result<bool> {
-    let list = "hydrascale --config FOLDER/cli.yaml nodes list -o json";
+    let list = "hydrascale --config DIR/cli.yaml nodes list -o json";
     Ok(run(reader, list).await?.contains("\"db\""))
 }
 

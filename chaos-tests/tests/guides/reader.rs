@@ -22,7 +22,7 @@ const PLACEHOLDERS: [(&str, &str); 4] = [
     ("API_KEY", "hskey-api-"),
     ("KEY", "hskey-auth-"),
     ("URL", "http://127.0.0.1:"),
-    ("FOLDER", "/tmp/hydrascale-demo-"),
+    ("DIR", "/tmp/hydrascale-demo-"),
 ];
 /// Commands that keep running, by their end, with the text that says that they have started.
 const SERVERS: [(&str, &str); 3] = [
@@ -49,7 +49,7 @@ pub(super) struct Reader {
 impl Reader {
     pub(super) fn open(context: &Context, guide: &str, hosts: Hosts) -> Result<Self> {
         Ok(Self {
-            context: context.in_subfolder("output")?,
+            context: context.in_subdir("output")?,
             hosts,
             steps: text::parse(&fs::read_to_string(hosts::repository(guide))?)?.into(),
             on: vec!["laptop".to_owned()],

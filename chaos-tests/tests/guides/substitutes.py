@@ -68,11 +68,11 @@ def headscale(*arguments):
 
 
 class Service:
-    """Runs the commands of a unit file with its user, environment and folders, but without its sandbox."""
+    """Runs the commands of a unit file with its user, environment and directories, but without its sandbox."""
 
     def __init__(self, name):
         self.name, self.pid_file = name, Path(f"/run/{name}.main-pid")
-        units = [Path(folder, f"{name}.service") for folder in ("/etc/systemd/substitute", "/lib/systemd/system")]
+        units = [Path(directory, f"{name}.service") for directory in ("/etc/systemd/substitute", "/lib/systemd/system")]
         self.unit = next(unit for unit in units if unit.exists()).read_text()
 
     def values(self, key):

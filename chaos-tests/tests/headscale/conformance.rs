@@ -40,7 +40,7 @@ async fn replay_all(context: Context) -> Result<()> {
         }
         for index in 0..cluster.size() {
             cluster.kill(index).await?;
-            std::fs::remove_dir_all(cluster.replica(index)?.folder())?;
+            std::fs::remove_dir_all(cluster.replica(index)?.dir())?;
         }
     }
     context.measured("responses that equal headscale's", cases.len());

@@ -179,7 +179,7 @@ async fn many_nodes(context: Context) -> Result<()> {
     process.kill().await?;
 
     let cluster = Cluster::start(&context, 3).await?;
-    let database_path = server.folder.join("db.sqlite");
+    let database_path = server.dir.join("db.sqlite");
     let database = database_path.to_str().context("the path is not UTF-8")?;
     cluster.retry_command(1, &["import", "headscale", "--db", database]).await?;
     context.step("the command has imported");

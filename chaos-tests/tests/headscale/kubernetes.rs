@@ -116,11 +116,11 @@ async fn start_kubernetes(context: &Context) -> Result<[Process; 3]> {
         "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
         "current-context": "test",
     });
-    let folder = context.scratch();
-    fs::write(folder.join("kubeconfig"), config.to_string())?;
-    fs::write(folder.join("tokens.csv"), "test,test,1,system:masters\n")?;
+    let dir = context.scratch();
+    fs::write(dir.join("kubeconfig"), config.to_string())?;
+    fs::write(dir.join("tokens.csv"), "test,test,1,system:masters\n")?;
     let key = rcgen::KeyPair::generate()?;
-    fs::write(folder.join("accounts.key"), key.serialize_pem() + &key.public_key_pem())?;
+    fs::write(dir.join("accounts.key"), key.serialize_pem() + &key.public_key_pem())?;
     let etcd = start(context, "etcd", "")?;
     let flags = "--etcd-servers=http://127.0.0.1:2379 --cert-dir=. --token-auth-file=tokens.csv \
                  --advertise-address=10.99.0.1 --service-cluster-ip-range=10.96.0.0/24 \

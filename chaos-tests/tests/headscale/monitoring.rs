@@ -17,7 +17,7 @@ use tokio::process::Command;
 const LIMIT: Duration = Duration::from_secs(120);
 const NEEDS: &[Program] =
     &[Program::Server, Program::Haproxy, Program::Tailscale, Program::Curl, Program::Promtool];
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/monitoring");
+const DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/monitoring");
 /// Metric whose unit promtool criticizes. Its name is in use.
 const ACCEPTED: &str = "derp_queue_wait_microseconds_total use base unit";
 
@@ -31,7 +31,7 @@ async fn live(context: Context) -> Result<()> {
     promtool(&["check", "rules", "--lint-fatal", "alerts.yaml"]).await?;
     promtool(&["test", "rules", "alerts-test.yaml"]).await?;
     let mut queries = dashboard_queries(context.scratch()).await?;
-    let alert_rules = fs::read_to_string(Path::new(FOLDER).join("alerts.yaml"))?;
+    let alert_rules = fs::read_to_string(Path::new(DIR).join("alerts.yaml"))?;
     let alerts = alert_rules.lines().filter_map(|line| line.trim().strip_prefix("expr: "));
     queries.extend(alerts.map(str::to_owned));
 
@@ -53,7 +53,7 @@ async fn live(context: Context) -> Result<()> {
 /// Returns the queries of all dashboards, after promtool has parsed them.
 async fn dashboard_queries(scratch: &Path) -> Result<Vec<String>> {
     let mut queries = Vec::new();
-    for file in fs::read_dir(Path::new(FOLDER).join("dashboards"))? {
+    for file in fs::read_dir(Path::new(DIR).join("dashboards"))? {
         let dashboard: Value = serde_json::from_slice(&fs::read(file?.path())?)?;
         let panels = dashboard["panels"].as_array().into_iter().flatten();
         for target in panels.filter_map(|panel| panel["targets"].as_array()).flatten() {
@@ -122,7 +122,7 @@ async fn promtool(arguments: &[&str]) -> Result<()> {
 
 async fn run_promtool(arguments: &[&str], input: Stdio) -> Result<(bool, String)> {
     let mut command = Command::new(Program::Promtool.path());
-    command.current_dir(FOLDER).args(arguments).stdin(input);
+    command.current_dir(DIR).args(arguments).stdin(input);
     let done = command.kill_on_drop(true).output().await?;
     Ok((done.status.success(), String::from_utf8([done.stdout, done.stderr].concat())?))
 }

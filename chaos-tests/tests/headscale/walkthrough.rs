@@ -1,7 +1,7 @@
 //! Follows a published guide to headscale 0.22 line by line, with its `config.yaml`, under the name
 //! `headscale` and with official clients.
 //!
-//! The guide is not part of the repository. It is read from the folder `HYDRASCALE_SEEDS_DIR`.
+//! The guide is not part of the repository. It is read from the directory `HYDRASCALE_SEEDS_DIR`.
 
 mod guide;
 mod host;
@@ -21,8 +21,8 @@ use self::guide::Guide;
 use self::host::{Host, STEP_LIMIT, column, expect_columns, headers};
 
 const LIMIT: Duration = Duration::from_secs(300);
-/// Environment variable for the folder of the guide.
-const FOLDER: &str = "HYDRASCALE_SEEDS_DIR";
+/// Environment variable for the directory of the guide.
+const DIR: &str = "HYDRASCALE_SEEDS_DIR";
 const GUIDE: &str = "000_cd66c0c4439db1c9.txt";
 const SUBNET: &str = "192.0.2.0/24";
 /// Unlike a TSMP ping, this one passes the packet filter.
@@ -32,7 +32,7 @@ pub(crate) fn scenarios() -> Vec<Scenario> {
     let claim = "walkthrough: a guide to headscale 0.22 works line by line";
     let needs = &[Program::Server, Program::Tailscale];
     let scenario = Scenario::new(claim, LIMIT, needs, |context| Box::pin(follow_guide(context)));
-    vec![scenario.with_input(FOLDER)]
+    vec![scenario.with_input(DIR)]
 }
 
 /// State of the walkthrough.
@@ -45,7 +45,7 @@ struct Walk {
 }
 
 async fn follow_guide(context: Context) -> Result<()> {
-    let file = PathBuf::from(std::env::var_os(FOLDER).context(FOLDER)?).join(GUIDE);
+    let file = PathBuf::from(std::env::var_os(DIR).context(DIR)?).join(GUIDE);
     let text = std::fs::read_to_string(&file).with_context(|| file.display().to_string())?;
     let mut guide = Guide::parse(&text);
     let host = Host::prepare(&context)?;

@@ -49,7 +49,7 @@ fn shell(context: &Context, script: &str) -> Command {
 impl Realm {
     /// Creates `ann` in the group `/ops`, `bob` in `/sales/ops`, `carol` and `dave`.
     pub(crate) async fn start(context: &Context) -> Result<Self> {
-        // Keycloak writes into its own folder.
+        // Keycloak writes into its own directory.
         let script = format!(
             "cp -r {}/server keycloak\nexec kc.sh start-dev --http-host 127.0.0.1 --http-port 9480",
             Program::Keycloak.path().display()

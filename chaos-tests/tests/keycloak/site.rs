@@ -118,7 +118,7 @@ impl Site {
     pub(crate) async fn reload(&self, old: &str, new: &str) -> Result<()> {
         for index in 0..3 {
             let replica = self.tailnet.cluster.replica(index)?;
-            let path = replica.folder().join("config.yaml");
+            let path = replica.dir().join("config.yaml");
             let text = fs::read_to_string(&path)?;
             ensure!(text.contains(old), "the configuration lacks {old}");
             fs::write(path, text.replace(old, new))?;
@@ -128,7 +128,7 @@ impl Site {
     }
 
     fn command(&self, line: &str) -> Result<Command> {
-        let config = self.tailnet.cluster.replica(0)?.folder().join("config.yaml");
+        let config = self.tailnet.cluster.replica(0)?.dir().join("config.yaml");
         let mut command = Command::new(Program::Server.path());
         command.args(line.split(' ')).arg("--config").arg(config);
         Ok(command)

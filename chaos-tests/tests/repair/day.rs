@@ -28,7 +28,7 @@ const REPAIR_LIMIT: Duration = Duration::from_secs(150);
 const WRITE_INTERVAL: Duration = Duration::from_millis(1000);
 const CHECKS: &str = "hydrascale_raft_store_checks_total";
 
-/// Files, as their folder below the data folder and a part of their name.
+/// Files, as their directory below the data directory and a part of their name.
 const FILES: [(&str, &str); 9] = [
     ("db", ".log"),
     ("db", ".log"),
@@ -162,7 +162,7 @@ async fn inject(cluster: &mut Cluster, victim: usize, fault: Fault) -> Result<()
                 Moment::Killed => cluster.kill(victim).await?,
                 Moment::Stopped => cluster.terminate(victim).await?,
             }
-            let find = |(folder, part): (&str, &str)| file_in(&data.join(folder), part);
+            let find = |(dir, part): (&str, &str)| file_in(&data.join(dir), part);
             match harm {
                 Harm::Flip(file, place) => flip(&find(file)?, place)?,
                 Harm::Halve(file) => {

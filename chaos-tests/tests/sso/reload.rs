@@ -68,7 +68,7 @@ pub(super) async fn reload(
     changes: &[(&str, &str)],
 ) -> Result<()> {
     let replica = cluster.replica(index)?;
-    let path = replica.folder().join("config.yaml");
+    let path = replica.dir().join("config.yaml");
     let mut text = fs::read_to_string(&path)?;
     for (old, new) in changes {
         ensure!(text.contains(old), "the configuration lacks {old}");

@@ -45,7 +45,7 @@ pub(super) async fn second_database(context: Context) -> Result<()> {
 /// clients, and the path of a database of headscale with their rows.
 async fn use_headscale(context: &Context) -> Result<([Tailscaled; 2], String)> {
     let old = Server::prepare(context, "old", "", "")?;
-    let config = old.folder.join("config.yaml");
+    let config = old.dir.join("config.yaml");
     let settings = fs::read_to_string(&config)?.replace("tail.test", DOMAIN);
     fs::write(config, settings)?;
     let mut process = old.start(&["--new-tailnet"])?;
@@ -56,10 +56,10 @@ async fn use_headscale(context: &Context) -> Result<([Tailscaled; 2], String)> {
     let join =
         async |hostname| Tailscaled::join(&ClientOptions::new(context, hostname, &url, &key)).await;
     let clients = tokio::try_join!(join("server"), join("laptop"))?;
-    let folder = old.folder.join("export").display().to_string();
-    old.command(&format!("export --headscale {folder}")).await?;
+    let dir = old.dir.join("export").display().to_string();
+    old.command(&format!("export --headscale {dir}")).await?;
     process.kill().await?;
-    Ok((clients.into(), format!("{folder}/db.sqlite")))
+    Ok((clients.into(), format!("{dir}/db.sqlite")))
 }
 
 async fn log_in_again(cluster: &Cluster, client: &Tailscaled) -> Result<()> {

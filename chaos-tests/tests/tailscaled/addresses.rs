@@ -48,7 +48,7 @@ pub(crate) async fn pools_and_messages(context: Context) -> Result<()> {
 /// Raises the minimum release above all clients by a reload.
 async fn require_update(tailnet: &mut Tailnet, running: &Tailscaled) -> Result<()> {
     for (_, replica) in tailnet.cluster.running() {
-        let file = replica.folder().join("config.yaml");
+        let file = replica.dir().join("config.yaml");
         let text = fs::read_to_string(&file)?.replace("recommended:", "minimum:");
         fs::write(file, text)?;
         replica.signal(Signal::Hangup).await?;

@@ -1,4 +1,4 @@
-//! A copy of a client's state folder that runs beside the original.
+//! A copy of a client's state directory that runs beside the original.
 
 use std::time::Duration;
 

@@ -76,10 +76,10 @@ zone:
 }
 
 async fn start(context: &Context, address: &str, role: &str) -> Result<Process> {
-    let folder = context.scratch().join(format!("knot-{address}"));
-    fs::create_dir_all(&folder)?;
-    fs::write(folder.join("test.zone"), ZONE)?;
-    let path = folder.display();
+    let dir = context.scratch().join(format!("knot-{address}"));
+    fs::create_dir_all(&dir)?;
+    fs::write(dir.join("test.zone"), ZONE)?;
+    let path = dir.display();
     let config = format!(
         "\
 server:
@@ -91,10 +91,10 @@ database:
     storage: {path}
 "
     );
-    fs::write(folder.join("knot.conf"), config)?;
+    fs::write(dir.join("knot.conf"), config)?;
     let mut command = Command::new(Program::Knot.path());
-    command.arg("--config").arg(folder.join("knot.conf"));
-    let process = Process::start("knot", command, &folder.join("knot.log"))?;
+    command.arg("--config").arg(dir.join("knot.conf"));
+    let process = Process::start("knot", command, &dir.join("knot.log"))?;
     expect(address, "test SOA", "hostmaster").await?;
     Ok(process)
 }

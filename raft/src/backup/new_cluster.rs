@@ -21,7 +21,7 @@ use crate::log::records::{ClusterRecords, RecordsError};
 use crate::log::snapshot::{SnapshotError, SnapshotStore, build_snapshot};
 use crate::log::storage::{OpenError, snapshot_dir};
 use crate::membership::reseal::AUTHORITY_KEY;
-use crate::trust::identity::{Folder, Identity};
+use crate::trust::identity::{DataDir, Identity};
 use crate::trust::tls::{Authority, PeerName, ReplicaKey, SignError};
 use crate::{ReplicaConfig, Row, StateMachine, UnsealError};
 
@@ -31,15 +31,15 @@ pub(super) struct NewCluster {
     pub(super) replica_id: u64,
 }
 
-/// Converts the rows and the position in `engine`, the store below `folder`, into the start of a
+/// Converts the rows and the position in `engine`, the store below `dir`, into the start of a
 /// new cluster. `origin` is the id of the cluster that the rows are from. Writes the identity last:
-/// until then the folder belongs to no replica.
+/// until then the directory belongs to no replica.
 ///
 /// The store looks as if the first replica had led alone and had written the entry that made it the
 /// only member. Its id is the index of that entry, which is greater than any earlier id.
 pub(super) fn create(
     config: &ReplicaConfig,
-    folder: &Folder,
+    dir: &DataDir,
     engine: &Arc<dyn Engine>,
     machine: &dyn StateMachine,
     origin: &str,
@@ -77,14 +77,14 @@ pub(super) fn create(
     engine.write(batch)?;
     let snapshots = SnapshotStore::open(
         Arc::clone(engine),
-        snapshot_dir(folder.path()),
+        snapshot_dir(dir.path()),
         config.levels,
         Arc::default(),
     )?;
     build_snapshot(&snapshots, &*engine.view())?;
     drop(snapshots);
     engine.close()?;
-    settle(folder, &authority, &cluster_id, begin.replica_id)?;
+    settle(dir, &authority, &cluster_id, begin.replica_id)?;
     Ok(NewCluster { cluster_id, replica_id: begin.replica_id })
 }
 
@@ -143,7 +143,7 @@ fn put_own_facts(batch: &mut WriteBatch, cluster_id: &str, begin: &pb::LogId) {
 }
 
 fn settle(
-    folder: &Folder,
+    dir: &DataDir,
     authority: &Authority,
     cluster_id: &str,
     replica_id: u64,
@@ -159,13 +159,13 @@ fn settle(
         removed: false,
         expect: 0,
     };
-    Ok(folder.settle_alone(&identity, authority, &key, &certificate)?)
+    Ok(dir.settle_alone(&identity, authority, &key, &certificate)?)
 }
 
 /// Error of creating a new cluster from existing state.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NewClusterError {
-    /// The database of the folder failed.
+    /// The database of the directory failed.
     #[error("database error")]
     Engine(#[from] EngineError),
     /// The store cannot be opened or created.
@@ -192,8 +192,8 @@ pub(crate) enum NewClusterError {
     /// The log or its metadata cannot be read.
     #[error("cannot read the log")]
     Log(#[from] MetaError),
-    /// A file of the folder cannot be read or written.
-    #[error("cannot access the data folder")]
+    /// A file of the directory cannot be read or written.
+    #[error("cannot access the data directory")]
     Io(#[from] io::Error),
     /// The log index or the term would overflow; only a damaged file contains such values.
     #[error("the log index or the term is the maximum value")]

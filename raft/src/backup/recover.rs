@@ -31,7 +31,7 @@ use crate::log::storage::{self, OpenError};
 use crate::log::type_config::Command;
 use crate::replication::network::{AddressBook, ConnectionPool, Dialer, Incarnations};
 use crate::timing::Timing;
-use crate::trust::identity::{Folder, Identity, IdentityError};
+use crate::trust::identity::{DataDir, Identity, IdentityError};
 use crate::trust::tls::{PeerName, Tls};
 use crate::{Levels, ReplicaConfig, ReplicaId, StateMachine};
 
@@ -82,7 +82,7 @@ pub struct Recovered {
     pub cluster_id: String,
     /// New id of the replica.
     pub replica: ReplicaId,
-    /// Folder with the old identity and store.
+    /// Directory with the old identity and store.
     pub kept: PathBuf,
 }
 
@@ -90,20 +90,20 @@ pub struct Recovered {
 /// as for [`recover`].
 ///
 /// # Errors
-/// The folder contains no replica that can be recovered, the replica is running, or its state is not
-/// from before that entry.
+/// The directory contains no replica that can be recovered, the replica is running, or its state is
+/// not from before that entry.
 pub async fn examine(config: &ReplicaConfig, before: Option<u64>) -> Result<Loss, RecoverError> {
-    let folder = Folder::new(&config.data_dir);
-    let identity = read_identity(&folder)?;
+    let dir = DataDir::new(&config.data_dir);
+    let identity = read_identity(&dir)?;
     let mut loss = {
-        let folder = folder.clone();
+        let dir = dir.clone();
         let identity = identity.clone();
         let levels = config.levels;
-        let looking = tokio::task::spawn_blocking(move || inspect(&folder, &identity, levels));
+        let looking = tokio::task::spawn_blocking(move || inspect(&dir, &identity, levels));
         looking.await.map_err(|error| RecoverError::failed(&config.data_dir, error))??
     };
     check_needed(&config.data_dir, &loss, before)?;
-    let pool = connection_pool(config, &folder, &identity)?;
+    let pool = connection_pool(config, &dir, &identity)?;
     let timing = Timing::new(config.timing_multiplier);
     let contact = loss.others.iter().map(|other| {
         contact::contact_member(&pool, &config.dial_overrides, other.id.0, &other.addr, timing)
@@ -122,69 +122,69 @@ pub async fn examine(config: &ReplicaConfig, before: Option<u64>) -> Result<Loss
 /// completed.
 ///
 /// # Errors
-/// The folder contains no replica that can be recovered, the replica is running, `machine` cannot
-/// apply its log, or `accept` fails. The old store then stays in place.
+/// The directory contains no replica that can be recovered, the replica is running, `machine`
+/// cannot apply its log, or `accept` fails. The old store then stays in place.
 pub fn recover(
     config: &ReplicaConfig,
     machine: &Arc<dyn StateMachine>,
     before: Option<u64>,
     accept: impl FnOnce() -> Result<(), Cause>,
 ) -> Result<Recovered, RecoverError> {
-    let folder = Folder::new(&config.data_dir);
-    let making = Folder::new(config.data_dir.join(RECOVERY_FOLDER));
+    let dir = DataDir::new(&config.data_dir);
+    let making = DataDir::new(config.data_dir.join(RECOVERY_DIR));
     let failed = |error: NewClusterError| RecoverError::failed(&config.data_dir, error);
     let io = |error: io::Error| failed(error.into());
     if !is_recovery_interrupted(config)? {
-        let identity = read_identity(&folder)?;
+        let identity = read_identity(&dir)?;
         // The lock prevents that the old replica is started or recovered by another process before
         // its identity is moved away.
-        let locked = storage::open_stopped(folder.path(), &identity.cluster_id, config.levels);
-        let old = locked.map_err(|error| RecoverError::opening(folder.path(), error))?;
-        let identity = read_identity(&folder)?;
+        let locked = storage::open_stopped(dir.path(), &identity.cluster_id, config.levels);
+        let old = locked.map_err(|error| RecoverError::opening(dir.path(), error))?;
+        let identity = read_identity(&dir)?;
         make(config, &*old, &making, &identity, machine, before).map_err(failed)?;
         if let Err(source) = accept() {
             // The next attempt removes what is left.
             let _ = fs::remove_dir_all(making.path());
             return Err(RecoverError::refused(&config.data_dir, source));
         }
-        let kept = making.kept_as(&folder).map_err(io)?;
-        folder.move_identity(&making, &kept).map_err(io)?;
+        let kept = making.kept_as(&dir).map_err(io)?;
+        dir.move_identity(&making, &kept).map_err(io)?;
     }
     let made = making
         .identity()
         .map_err(RecoverError::identity)?
         .ok_or_else(|| RecoverError::no_replica(&config.data_dir))?;
-    let kept = making.kept_as(&folder).map_err(io)?;
-    folder.exchange(&making, &kept).map_err(io)?;
+    let kept = making.kept_as(&dir).map_err(io)?;
+    dir.exchange(&making, &kept).map_err(io)?;
     Ok(Recovered { cluster_id: made.cluster_id, replica: ReplicaId(made.replica_id), kept })
 }
 
 /// Returns true if an earlier [`recover`] was interrupted after it had created the new store.
 ///
 /// # Errors
-/// The folder cannot be read.
+/// The directory cannot be read.
 pub fn is_recovery_interrupted(config: &ReplicaConfig) -> Result<bool, RecoverError> {
-    let read = |folder: Folder| folder.identity().map_err(RecoverError::identity);
-    let own = read(Folder::new(&config.data_dir))?;
-    let made = read(Folder::new(config.data_dir.join(RECOVERY_FOLDER)))?;
+    let read = |dir: DataDir| dir.identity().map_err(RecoverError::identity);
+    let own = read(DataDir::new(&config.data_dir))?;
+    let made = read(DataDir::new(config.data_dir.join(RECOVERY_DIR)))?;
     Ok(own.is_none() && made.is_some())
 }
 
-fn read_identity(folder: &Folder) -> Result<Identity, RecoverError> {
-    let identity = folder
+fn read_identity(dir: &DataDir) -> Result<Identity, RecoverError> {
+    let identity = dir
         .identity()
         .map_err(RecoverError::identity)?
-        .ok_or_else(|| RecoverError::no_replica(folder.path()))?;
+        .ok_or_else(|| RecoverError::no_replica(dir.path()))?;
     if identity.removed {
-        return Err(RecoverError::Removed { path: folder.path().to_owned() });
+        return Err(RecoverError::Removed { path: dir.path().to_owned() });
     }
     Ok(identity)
 }
 
-fn inspect(folder: &Folder, identity: &Identity, levels: Levels) -> Result<Loss, RecoverError> {
-    let opened = storage::open_stopped(folder.path(), &identity.cluster_id, levels);
-    let engine = opened.map_err(|error| RecoverError::opening(folder.path(), error))?;
-    loss_of(&*engine, identity).map_err(|error| RecoverError::failed(folder.path(), error))
+fn inspect(dir: &DataDir, identity: &Identity, levels: Levels) -> Result<Loss, RecoverError> {
+    let opened = storage::open_stopped(dir.path(), &identity.cluster_id, levels);
+    let engine = opened.map_err(|error| RecoverError::opening(dir.path(), error))?;
+    loss_of(&*engine, identity).map_err(|error| RecoverError::failed(dir.path(), error))
 }
 
 /// Checks that a recovery would change anything, and that it can stop before the entry `before`.
@@ -246,12 +246,12 @@ fn loss_of(engine: &dyn Read, identity: &Identity) -> Result<Loss, NewClusterErr
 /// Creates the connections that the replica itself would use.
 fn connection_pool(
     config: &ReplicaConfig,
-    folder: &Folder,
+    dir: &DataDir,
     identity: &Identity,
 ) -> Result<ConnectionPool, RecoverError> {
-    let credentials = folder.credentials().map_err(RecoverError::identity)?;
+    let credentials = dir.credentials().map_err(RecoverError::identity)?;
     let tls = Tls::new(&credentials, Arc::new(DefaultTimeProvider))
-        .map_err(|error| RecoverError::failed(folder.path(), error))?;
+        .map_err(|error| RecoverError::failed(dir.path(), error))?;
     let name = PeerName::new(identity.cluster_id.clone(), identity.replica_id);
     let addresses = AddressBook::default();
     let dialer = Dialer::new(
@@ -266,7 +266,7 @@ fn connection_pool(
         config.advertise_addr.clone(),
         Arc::new(dialer),
         addresses,
-        // Not a start of the folder: members that know it refuse the request, which shows that
+        // Not a start of the directory: members that know it refuse the request, which shows that
         // they run.
         Incarnations::new(identity.replica_id, Arc::default(), FatalSlot::new()),
         FatalSlot::new(),
@@ -278,7 +278,7 @@ fn connection_pool(
 fn make(
     config: &ReplicaConfig,
     old: &dyn Read,
-    making: &Folder,
+    making: &DataDir,
     identity: &Identity,
     machine: &Arc<dyn StateMachine>,
     before: Option<u64>,
@@ -313,7 +313,7 @@ fn copy_state(old: &dyn Read, new: &dyn Engine) -> Result<(), EngineError> {
 /// Loads the copied state, so that the entries after it can be applied.
 fn open_machine(
     config: &ReplicaConfig,
-    making: &Folder,
+    making: &DataDir,
     engine: &Arc<dyn Engine>,
     machine: Arc<dyn StateMachine>,
 ) -> Result<MachineStore, NewClusterError> {
@@ -334,20 +334,20 @@ fn open_machine(
 /// Error of recovering a replica.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoverError {
-    /// The folder belongs to no replica.
-    #[error("data folder {} belongs to no replica; there is nothing to recover", path.display())]
+    /// The directory belongs to no replica.
+    #[error("data directory {} belongs to no replica; there is nothing to recover", path.display())]
     NoReplica {
-        /// Path of the folder.
+        /// Path of the directory.
         path: PathBuf,
     },
     /// The cluster removed the replica.
     #[error(
-        "data folder {} belongs to a replica that was permanently removed from its cluster and may \
-         lack all later changes; recover another replica",
+        "data directory {} belongs to a replica that was permanently removed from its cluster and \
+         may lack all later changes; recover another replica",
         path.display()
     )]
     Removed {
-        /// Path of the folder.
+        /// Path of the directory.
         path: PathBuf,
     },
     /// The replica is the only member of its cluster and has a quorum.
@@ -357,9 +357,9 @@ pub enum RecoverError {
         path.display()
     )]
     Alone {
-        /// Path of the folder.
+        /// Path of the directory.
         path: PathBuf,
-        /// Replica that the folder belongs to.
+        /// Replica that the directory belongs to.
         replica: ReplicaId,
     },
     /// The entry before which the recovery is to stop is already applied, or not in the log.
@@ -370,7 +370,7 @@ pub enum RecoverError {
         path.display()
     )]
     NoSuchEntry {
-        /// Path of the folder.
+        /// Path of the directory.
         path: PathBuf,
         /// Index of the entry.
         index: u64,
@@ -382,19 +382,19 @@ pub enum RecoverError {
     /// A replica could not start with the recovered state.
     #[error("the replica in {} was not recovered and is unchanged", path.display())]
     Refused {
-        /// Path of the folder.
+        /// Path of the directory.
         path: PathBuf,
         /// Cause.
         #[source]
         source: Cause,
     },
     /// The identity or the certificates cannot be read.
-    #[error("cannot read the identity of the data folder")]
+    #[error("cannot read the identity of the data directory")]
     Identity(#[source] Cause),
     /// The database cannot be opened; a running replica holds its lock.
     #[error("cannot recover the replica in {}; stop it first if it is running", path.display())]
     Database {
-        /// Path of the folder.
+        /// Path of the directory.
         path: PathBuf,
         /// Cause.
         #[source]
@@ -403,7 +403,7 @@ pub enum RecoverError {
     /// The old store cannot be read, or the new one cannot be created.
     #[error("cannot recover the replica in {}", path.display())]
     Failed {
-        /// Path of the folder.
+        /// Path of the directory.
         path: PathBuf,
         /// Cause.
         #[source]
@@ -438,7 +438,7 @@ impl RecoverError {
     }
 }
 
-/// Subfolder of the data folder in which the new store is created.
-const RECOVERY_FOLDER: &str = "recovering";
+/// Subdirectory of the data directory in which the new store is created.
+const RECOVERY_DIR: &str = "recovering";
 /// Size of a batch of copied rows in bytes.
 const COPY_BYTES: usize = 1 << 20;

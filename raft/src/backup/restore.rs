@@ -1,4 +1,4 @@
-//! Restores a backup: an empty folder becomes the first replica of a new cluster.
+//! Restores a backup: an empty directory becomes the first replica of a new cluster.
 
 use std::io;
 use std::path::Path;
@@ -11,7 +11,7 @@ use super::{BackupError, BackupInfo};
 use crate::cause::Cause;
 use crate::log::engine::{Engine, Table, WriteBatch};
 use crate::log::{meta, storage};
-use crate::trust::identity::Folder;
+use crate::trust::identity::DataDir;
 use crate::{InitError, Levels, ReplicaConfig, ReplicaId, StateMachine};
 
 /// A new cluster with the state of a backup.
@@ -26,23 +26,23 @@ pub struct Restored {
     pub backup: BackupInfo,
 }
 
-/// Makes the empty data folder of `config` the first replica, and only voter, of a new cluster with
-/// the state of the backup `input`. Uses no network; blocks on the disk. `machine` loads the rows
-/// once, so that a replica that could not start is not created.
+/// Makes the empty data directory of `config` the first replica, and only voter, of a new cluster
+/// with the state of the backup `input`. Uses no network; blocks on the disk. `machine` loads the
+/// rows once, so that a replica that could not start is not created.
 ///
 /// # Errors
-/// The folder is in use, or the backup is invalid. The folder is then empty again. The next attempt
-/// removes the files of an interrupted one.
+/// The directory is in use, or the backup is invalid. The directory is then empty again. The next
+/// attempt removes the files of an interrupted one.
 pub fn restore(
     config: &ReplicaConfig,
     input: impl io::Read,
     machine: &dyn StateMachine,
 ) -> Result<Restored, RestoreError> {
-    let folder = Folder::new(&config.data_dir);
-    folder.claim_for_restore()?;
-    let unusable = |source| InitError::Folder { path: config.data_dir.clone(), source };
-    let unfinished = folder.begin_restore().map_err(unusable)?;
-    let restored = fill(config, &folder, input, machine);
+    let dir = DataDir::new(&config.data_dir);
+    dir.claim_for_restore()?;
+    let unusable = |source| InitError::DataDir { path: config.data_dir.clone(), source };
+    let unfinished = dir.begin_restore().map_err(unusable)?;
+    let restored = fill(config, &dir, input, machine);
     if restored.is_err() {
         // The next attempt removes what is left.
         let _ = unfinished.discard();
@@ -54,19 +54,19 @@ pub fn restore(
 
 fn fill(
     config: &ReplicaConfig,
-    folder: &Folder,
+    dir: &DataDir,
     input: impl io::Read,
     machine: &dyn StateMachine,
 ) -> Result<Restored, RestoreError> {
-    let failed = |error: NewClusterError| RestoreError::of(folder.path(), error);
-    let engine = storage::create(folder.path()).map_err(|error| failed(error.into()))?;
+    let failed = |error: NewClusterError| RestoreError::of(dir.path(), error);
+    let engine = storage::create(dir.path()).map_err(|error| failed(error.into()))?;
     let engine: Arc<dyn Engine> = Arc::new(engine);
     let backup = copy_rows(input, config.levels, &*engine).map_err(|error| match error {
         CopyError::Backup(error) => RestoreError::Backup(error),
         CopyError::NewCluster(error) => failed(error),
     })?;
-    let created = new_cluster::create(config, folder, &engine, machine, &backup.cluster_id)
-        .map_err(failed)?;
+    let created =
+        new_cluster::create(config, dir, &engine, machine, &backup.cluster_id).map_err(failed)?;
     Ok(Restored { cluster_id: created.cluster_id, replica: ReplicaId(created.replica_id), backup })
 }
 
@@ -107,16 +107,16 @@ fn copy_rows(
 /// Error of restoring a backup.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
-    /// The data folder or the configuration is invalid.
+    /// The data directory or the configuration is invalid.
     #[error(transparent)]
-    Folder(#[from] InitError),
+    DataDir(#[from] InitError),
     /// The backup is invalid.
     #[error(transparent)]
     Backup(#[from] BackupError),
     /// The new cluster cannot be created.
     #[error("cannot create the new cluster in {}", path.display())]
     NewCluster {
-        /// Path of the folder.
+        /// Path of the directory.
         path: std::path::PathBuf,
         /// Cause.
         #[source]

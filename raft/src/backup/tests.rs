@@ -121,7 +121,7 @@ async fn errors_name_what_is_wrong_with_a_file() {
 }
 
 #[tokio::test]
-async fn a_bad_backup_leaves_the_folder_empty_and_a_good_one_fills_it_once() {
+async fn a_bad_backup_leaves_the_directory_empty_and_a_good_one_fills_it_once() {
     let dir = TempDir::new().unwrap();
     let (_opened, backup) = backed_up(&dir).await;
     let new = TempDir::new().unwrap();
@@ -140,7 +140,7 @@ async fn a_bad_backup_leaves_the_folder_empty_and_a_good_one_fills_it_once() {
     assert_ne!(restored.cluster_id, "old");
     let again = restore(&config, backup.as_slice(), &machine);
     assert!(
-        matches!(again, Err(RestoreError::Folder(InitError::InUse { replica, .. })) if replica.0 == 40)
+        matches!(again, Err(RestoreError::DataDir(InitError::InUse { replica, .. })) if replica.0 == 40)
     );
 }
 
@@ -206,23 +206,23 @@ async fn the_next_restore_removes_the_files_of_an_interrupted_one() {
     let new = TempDir::new().unwrap();
     let config = config(&new);
     let leftovers = ["db", "snap", "tls"].map(|name| config.data_dir.join(name));
-    for folder in &leftovers {
-        std::fs::create_dir_all(folder).unwrap();
-        std::fs::write(folder.join("half"), "x").unwrap();
+    for leftover in &leftovers {
+        std::fs::create_dir_all(leftover).unwrap();
+        std::fs::write(leftover.join("half"), "x").unwrap();
     }
     let machine = Counter::default();
     let refused = restore(&config, backup.as_slice(), &machine);
     assert!(
-        matches!(refused, Err(RestoreError::Folder(InitError::NotEmpty { .. }))),
+        matches!(refused, Err(RestoreError::DataDir(InitError::NotEmpty { .. }))),
         "without the marker the files may be in use: {refused:?}"
     );
     std::fs::write(config.data_dir.join("filling"), "").unwrap();
     restore(&config, backup.as_slice(), &machine).unwrap();
-    assert!(leftovers.iter().all(|folder| !folder.join("half").exists()));
+    assert!(leftovers.iter().all(|leftover| !leftover.join("half").exists()));
 }
 
 #[tokio::test]
-async fn an_interrupted_restore_is_not_taken_for_an_empty_folder() {
+async fn an_interrupted_restore_is_not_taken_for_an_empty_directory() {
     let new = TempDir::new().unwrap();
     let config = config(&new);
     let store = config.data_dir.join("db");

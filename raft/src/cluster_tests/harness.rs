@@ -226,7 +226,8 @@ impl TestReplica {
 }
 
 impl Drop for TestReplica {
-    /// The store must be closed before its folder is removed, or it would create the folder again.
+    /// The store must be closed before its directory is removed, or it would create the directory
+    /// again.
     fn drop(&mut self) {
         if let Some(running) = self.running.take() {
             let ending = timeout(TIMEOUT, running.abort());

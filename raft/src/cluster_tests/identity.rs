@@ -1,4 +1,4 @@
-//! Tokens, folders and certificates that must be rejected, with the reason.
+//! Tokens, directories and certificates that must be rejected, with the reason.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,7 +48,7 @@ async fn tokens_admit_once_and_refusals_have_a_reason() {
     assert!(reason.contains("expired"), "{reason}");
     let endless = cluster.replicas[0].replica().create_join_token(Duration::MAX, None).await;
     assert!(matches!(endless, Err(AdminError::Refused { .. })));
-    // The folder can still be used with a valid token.
+    // The directory can still be used with a valid token.
     cluster.join(other).await;
 }
 
@@ -67,7 +67,7 @@ async fn tokens_beyond_the_most_that_are_kept_are_refused_and_counted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_used_folder_is_never_given_to_another_replica() {
+async fn a_used_directory_is_never_given_to_another_replica() {
     let mut cluster = TestCluster::single().await;
     let token = cluster.token().await;
     let own = cluster.replicas[0].config.clone();
@@ -75,7 +75,7 @@ async fn a_used_folder_is_never_given_to_another_replica() {
     assert!(matches!(joined, Err(JoinError::Local(InitError::InUse { .. }))), "{joined:?}");
     let again = Replica::init_cluster(&own);
     assert!(matches!(again, Err(InitError::InUse { .. })), "{again:?}");
-    // A folder that was never initialised.
+    // A directory that was never initialised.
     let empty = cluster.joiner("b");
     let started = start(&empty.config).await;
     assert!(matches!(started, Err(StartError::NoIdentity { .. })), "{started:?}");
@@ -87,7 +87,7 @@ async fn a_used_folder_is_never_given_to_another_replica() {
     std::fs::remove_dir_all(other.config.data_dir.join("db")).unwrap();
     std::fs::rename(own.data_dir.join("db"), other.config.data_dir.join("db")).unwrap();
     let started = start(&other.config).await;
-    assert!(matches!(started, Err(StartError::ForeignFolder { .. })), "{started:?}");
+    assert!(matches!(started, Err(StartError::ForeignDir { .. })), "{started:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -2,7 +2,7 @@
 
 use tokio::time::timeout;
 
-use super::folders::{put_back, snapshot};
+use super::data_dirs::{put_back, snapshot};
 use super::harness::{TIMEOUT, TestCluster, TestReplica};
 use crate::replication::core::ServerMetrics;
 use crate::{Fatal, ReplicaId, Status};
@@ -119,7 +119,7 @@ async fn the_name_or_address_of_another_member_is_not_taken_and_the_status_says_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_old_copy_of_a_folder_does_not_bring_back_the_old_name_and_address() {
+async fn an_old_copy_of_a_directory_does_not_bring_back_the_old_name_and_address() {
     let mut cluster = TestCluster::three().await;
     let id = cluster.replicas[2].id();
     let saved = snapshot(&mut cluster.replicas[2]).await;

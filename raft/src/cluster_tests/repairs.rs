@@ -122,25 +122,25 @@ async fn a_start_completes_an_exchange_that_was_interrupted_after_any_step() {
     let steps: Vec<_> = away.into_iter().chain(coming.into_iter().rev()).collect();
     for done in 0..=steps.len() {
         let copy = TempDir::new().unwrap();
-        copy_folder(&victim.config.data_dir, copy.path());
+        copy_dir(&victim.config.data_dir, copy.path());
         fs::create_dir(copy.path().join("damaged")).unwrap();
         for (from, to) in &steps[..done] {
             fs::rename(copy.path().join(from), copy.path().join(to)).unwrap();
         }
         assert!(Replica::is_initialised(copy.path()).unwrap(), "{done}");
-        let folder = crate::trust::identity::Folder::new(copy.path());
-        folder.adopt_next().unwrap();
-        assert_eq!(folder.identity().unwrap().unwrap().replica_id, new.0);
-        assert!(folder.credentials().is_ok() && copy.path().join("damaged/db/CURRENT").exists());
+        let dir = crate::trust::identity::DataDir::new(copy.path());
+        dir.adopt_next().unwrap();
+        assert_eq!(dir.identity().unwrap().unwrap().replica_id, new.0);
+        assert!(dir.credentials().is_ok() && copy.path().join("damaged/db/CURRENT").exists());
         assert!(!copy.path().join("db/CURRENT").exists());
     }
 }
 
-fn copy_folder(from: &Path, to: &Path) {
+fn copy_dir(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
         match entry.path().is_dir() {
-            true => copy_folder(&entry.path(), &to.join(entry.file_name())),
+            true => copy_dir(&entry.path(), &to.join(entry.file_name())),
             false => drop(fs::copy(entry.path(), to.join(entry.file_name())).unwrap()),
         }
     }

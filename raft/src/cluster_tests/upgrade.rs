@@ -14,7 +14,7 @@ use super::harness::{TIMEOUT, TestCluster, add, refused};
 use crate::log::engine::rocks::RocksEngine;
 use crate::log::engine::{Engine, Table, WriteBatch};
 use crate::log::meta;
-use crate::trust::identity::DATABASE_FOLDER;
+use crate::trust::identity::DATABASE_DIR;
 use crate::{
     AdminError, FEATURE_LEVELS, Fatal, LevelError, Levels, ProposeError, Replica, ReplicaConfig,
     StartError, Status,
@@ -290,36 +290,36 @@ async fn snapshots_go_from_either_version_to_the_other() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_folder_that_this_version_cannot_read_is_refused_untouched_with_the_way_by_backup() {
+async fn a_directory_that_this_version_cannot_read_is_refused_untouched_with_the_way_by_backup() {
     let mut cluster = TestCluster::single().await;
     let single = &mut cluster.replicas[0];
     single.until("a level", |now| now.feature_level.is_some()).await;
     single.stop().await;
-    let folder = single.config.data_dir.clone();
+    let dir = single.config.data_dir.clone();
     let level = LevelRow { level: 2, raised_at_ms: 1 };
     let mut batches = [WriteBatch::new(), WriteBatch::new(), WriteBatch::new()];
     batches[0].put(Table::Cluster, "level", level.encode_to_vec());
     batches[1].delete(Table::Cluster, "level");
     batches[2].put(Table::Meta, meta::FORMAT, vec![7, 0, 0, 0]);
     for (batch, cause) in batches.into_iter().zip(["level 2", "level 1", "format 7"]) {
-        let engine = RocksEngine::open(&folder.join(DATABASE_FOLDER)).unwrap();
+        let engine = RocksEngine::open(&dir.join(DATABASE_DIR)).unwrap();
         engine.write(batch).unwrap();
         engine.sync().unwrap();
         drop(engine);
-        let before = files(&folder);
+        let before = files(&dir);
         let error = single.try_start().await.unwrap_err();
         assert!(error.needs_operator());
         for part in [cause, "`backup create`", "`backup restore`"] {
             assert!(error.to_string().contains(part), "{error}");
         }
-        assert!(files(&folder) == before, "{cause}: the folder was changed");
+        assert!(files(&dir) == before, "{cause}: the directory was changed");
     }
 }
 
-/// Returns the content of every file below `folder`.
-fn files(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+/// Returns the content of every file below `dir`.
+fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
-    for entry in fs::read_dir(folder).unwrap() {
+    for entry in fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
             found.extend(files(&path));

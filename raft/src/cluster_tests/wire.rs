@@ -21,7 +21,7 @@ use tower::service_fn;
 
 use super::harness::{TIMEOUT, TestCluster, TestReplica, add};
 use crate::replication::network::connect;
-use crate::trust::identity::Folder;
+use crate::trust::identity::DataDir;
 use crate::trust::tls::{client_settings, join_settings, sha256};
 
 /// Every unary method of the peer service.
@@ -280,7 +280,7 @@ async fn with_member_channel() -> (TestCluster, Channel) {
 }
 
 fn credentials(replica: &TestReplica) -> crate::trust::tls::Credentials {
-    Folder::new(&replica.config.data_dir).credentials().unwrap()
+    DataDir::new(&replica.config.data_dir).credentials().unwrap()
 }
 
 async fn channel(
@@ -302,7 +302,7 @@ async fn channel(
 /// Creates a request of the joined replica to the first one.
 fn request<T>(cluster: &TestCluster, message: T) -> Request<T> {
     let identity =
-        |replica: &TestReplica| Folder::new(&replica.config.data_dir).identity().unwrap().unwrap();
+        |replica: &TestReplica| DataDir::new(&replica.config.data_dir).identity().unwrap().unwrap();
     let from = cluster.replicas.get(1).map_or(2, |joined| identity(joined).replica_id);
     let envelope = crate::replication::network::Envelope {
         cluster_id: identity(&cluster.replicas[0]).cluster_id,

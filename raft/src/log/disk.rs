@@ -22,8 +22,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_existing_folder_has_a_size_and_a_missing_one_is_an_error() {
+    fn an_existing_directory_has_a_size_and_a_missing_one_is_an_error() {
         assert!(free_space(Path::new("/")).unwrap().total > 0);
-        assert!(free_space(Path::new("/no such folder")).is_err());
+        assert!(free_space(Path::new("/no such directory")).is_err());
     }
 }

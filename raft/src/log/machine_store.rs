@@ -66,7 +66,7 @@ pub(crate) struct Published {
     pub(crate) time: Arc<ClusterTime>,
     /// Digests of the state after the newest entries.
     pub(crate) digests: Arc<Digests>,
-    /// Starts of this folder and of other replicas; they are stored with the applied entries.
+    /// Starts of this directory and of other replicas; they are stored with the applied entries.
     pub(crate) starts: Arc<Starts>,
 }
 

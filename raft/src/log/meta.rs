@@ -9,15 +9,15 @@ use crate::log::engine::{EngineError, Read, Table};
 
 /// Layout of the whole database, u32 little-endian.
 pub(crate) const FORMAT: &[u8] = b"format";
-/// Cluster that the folder belongs to, UTF-8.
+/// Cluster that the directory belongs to, UTF-8.
 pub(crate) const CLUSTER_ID: &[u8] = b"cluster_id";
 /// Number of starts, u64 little-endian.
 pub(crate) const INCARNATION: &[u8] = b"incarnation";
-/// Prefix of the starts of this folder, followed by the number of the start, u64 big-endian.
+/// Prefix of the starts of this directory, followed by the number of the start, u64 big-endian.
 pub(crate) const START_PREFIX: &[u8] = b"start/";
 /// Prefix of the progress seen of other replicas, followed by the replica id, u64 big-endian.
 pub(crate) const SEEN_PREFIX: &[u8] = b"seen/";
-/// Reason for which this folder must never start again, UTF-8.
+/// Reason for which this directory must never start again, UTF-8.
 pub(crate) const REFUSED: &[u8] = b"refused";
 /// Empty row that is written to check the disk.
 pub(crate) const DISK_CHECK: &[u8] = b"disk_check";

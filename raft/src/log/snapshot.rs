@@ -60,7 +60,7 @@ impl SnapshotFile {
         &self.meta
     }
 
-    /// Returns the file name without its folder.
+    /// Returns the file name without its directory.
     pub(crate) fn name(&self) -> String {
         self.path.file_name().unwrap_or_default().to_string_lossy().into_owned()
     }

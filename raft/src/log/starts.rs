@@ -1,9 +1,11 @@
-//! Starts of a data folder, and the progress that it has seen of the folders of other replicas.
+//! Starts of a data directory, and the progress that it has seen of the directories of other
+//! replicas.
 //!
-//! A folder that is replaced by an older copy has lost votes and entries that its replica
-//! acknowledged. The folder cannot notice that by itself, but a replica that saw it later can: each
-//! folder records how far each of its starts got, and every message says how far the receiver was
-//! last seen. Further starts of the copy do not hide the gap, because they only add records.
+//! A directory that is replaced by an older copy has lost votes and entries that its replica
+//! acknowledged. The directory cannot notice that by itself, but a replica that saw it later can:
+//! each directory records how far each of its starts got, and every message says how far the
+//! receiver was last seen. Further starts of the copy do not hide the gap, because they only add
+//! records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -17,10 +19,10 @@ use crate::log::codec::CodecError;
 use crate::log::engine::{Engine, EngineError, KeyRange, Table, WriteBatch};
 use crate::log::meta::{self, MetaError};
 
-/// Number of starts that a folder records. A replica that last saw an older one cannot judge it.
+/// Number of starts that a directory records. A replica that last saw an older one cannot judge it.
 const STARTS_KEPT: u64 = 10_000;
 
-/// Point in the history of a data folder.
+/// Point in the history of a data directory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Progress {
     /// Number of the start.
@@ -63,7 +65,7 @@ impl FromStr for Progress {
     }
 }
 
-/// Starts of this folder, and the progress seen of other replicas. The default has no folder.
+/// Starts of this directory, and the progress seen of other replicas. The default has no directory.
 #[derive(Debug, Default)]
 pub(crate) struct Starts {
     /// Weak, so that the database can be closed.
@@ -117,25 +119,25 @@ impl Starts {
         Ok(Self { engine: Some(Arc::downgrade(engine)), current, ended, seen: Mutex::new(seen) })
     }
 
-    /// Returns the number of starts of this folder, including this one.
+    /// Returns the number of starts of this directory, including this one.
     pub(crate) fn incarnation(&self) -> u64 {
         self.current.incarnation
     }
 
-    /// Returns the progress of this folder.
+    /// Returns the progress of this directory.
     pub(crate) fn progress(&self) -> Progress {
         let synced = self.engine().map(|engine| engine.synced());
         Progress { synced: synced.unwrap_or(self.current.synced), ..self.current }
     }
 
-    /// Returns false if this folder was seen at a point that is not part of its history.
+    /// Returns false if this directory was seen at a point that is not part of its history.
     pub(crate) fn has_reached(&self, seen: Progress) -> bool {
         let Some(engine) = self.engine() else {
-            // A closed folder acknowledges nothing.
+            // A closed directory acknowledges nothing.
             return true;
         };
         if seen.incarnation == 0 {
-            // A request of `cluster recover`, which does not start the folder.
+            // A request of `cluster recover`, which does not start the directory.
             return true;
         }
         if seen.is_same_start(self.current) {
@@ -200,7 +202,7 @@ impl Starts {
         }
     }
 
-    /// Records that this folder must never start again, durable on return. Blocks on the disk.
+    /// Records that this directory must never start again, durable on return. Blocks on the disk.
     pub(crate) fn refuse(&self, reason: &str) -> Result<(), EngineError> {
         let Some(engine) = self.engine() else {
             return Ok(());
@@ -241,7 +243,7 @@ mod tests {
     use super::*;
     use crate::log::engine::sim::SimEngine;
 
-    /// Running start of a folder.
+    /// Running start of a directory.
     struct Running {
         disk: Arc<SimEngine>,
         starts: Starts,
@@ -255,7 +257,7 @@ mod tests {
             Self { disk, starts }
         }
 
-        /// Starts a copy of what the folder has synced.
+        /// Starts a copy of what the directory has synced.
         fn restart(&self) -> Self {
             Self::start(self.disk.crash(0))
         }
@@ -270,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_has_reached_all_of_its_own_history() {
+    fn a_directory_has_reached_all_of_its_own_history() {
         let first = Running::start(SimEngine::default());
         let seen = first.write();
         first.disk.write(WriteBatch::new()).unwrap();

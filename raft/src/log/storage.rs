@@ -1,5 +1,5 @@
-//! Storage of a replica: the database with log and state, the snapshot folder, the sync thread, and
-//! values that only this replica needs ("facts").
+//! Storage of a replica: the database with log and state, the snapshot directory, the sync thread,
+//! and values that only this replica needs ("facts").
 //!
 //! Steps of opening: check version and cluster, finish an interrupted install, find the current
 //! snapshot, check the log, count the start, load the state. Inconsistent data is rejected with an
@@ -35,17 +35,17 @@ use crate::log::meta;
 use crate::log::records::ClusterRecords;
 use crate::log::snapshot::SnapshotStore;
 use crate::log::starts::Starts;
-use crate::trust::identity::{DATABASE_FOLDER, SNAPSHOT_FOLDER};
+use crate::trust::identity::{DATABASE_DIR, SNAPSHOT_DIR};
 use crate::{WallClock, blocking};
 
 /// Configuration of a replica's storage.
 #[derive(Clone)]
 pub(crate) struct StorageConfig {
-    /// Folder that only this replica uses; created if missing.
+    /// Directory that only this replica uses; created if missing.
     pub(crate) dir: PathBuf,
     /// True if every append waits for its own fsync (`raft.log.sync_append`).
     pub(crate) sync_append: bool,
-    /// Id of the cluster that the folder must belong to, if known.
+    /// Id of the cluster that the directory must belong to, if known.
     pub(crate) cluster_id: Option<String>,
     /// Called when the disk fails; [`IoErrorHandler::exit`] in production.
     pub(crate) on_fatal: IoErrorHook,
@@ -93,24 +93,24 @@ pub(crate) struct Storage {
 }
 
 impl Storage {
-    /// Opens the folder's database and loads its rows into `machine`. Blocks on the disk, possibly
-    /// for seconds.
+    /// Opens the directory's database and loads its rows into `machine`. Blocks on the disk,
+    /// possibly for seconds.
     ///
     /// # Errors
-    /// The folder cannot be used, belongs to another cluster, or is inconsistent.
+    /// The directory cannot be used, belongs to another cluster, or is inconsistent.
     pub(crate) fn open(
         config: &StorageConfig,
         machine: Arc<dyn StateMachine>,
     ) -> Result<Self, OpenError> {
-        let folder = |source| OpenError::Folder { dir: config.dir.clone(), source };
-        fs::create_dir_all(&config.dir).map_err(folder)?;
-        let database = config.dir.join(DATABASE_FOLDER);
+        let unusable = |source| OpenError::DataDir { dir: config.dir.clone(), source };
+        fs::create_dir_all(&config.dir).map_err(unusable)?;
+        let database = config.dir.join(DATABASE_DIR);
         check::version(&database, config.levels)?;
         let engine = RocksEngine::open(&database)?;
         Self::open_on(Arc::new(engine), config, machine)
     }
 
-    /// Opens the storage on a given engine, with snapshots in the configured folder.
+    /// Opens the storage on a given engine, with snapshots in the configured directory.
     pub(crate) fn open_on(
         engine: Arc<dyn Engine>,
         config: &StorageConfig,
@@ -179,16 +179,16 @@ impl Storage {
         Arc::clone(&self.snapshots)
     }
 
-    /// Returns how often this folder was opened, including this time. The number is durable before
-    /// any caller can see it.
+    /// Returns how often this directory was opened, including this time. The number is durable
+    /// before any caller can see it.
     pub(crate) fn incarnation(&self) -> u64 {
         self.published.starts.incarnation()
     }
 
-    /// Binds the folder permanently to a cluster; durable on return. Blocks on the disk.
+    /// Binds the directory permanently to a cluster; durable on return. Blocks on the disk.
     ///
     /// # Errors
-    /// The folder is bound to another cluster, or the database failed.
+    /// The directory is bound to another cluster, or the database failed.
     pub(crate) fn bind_cluster(&self, cluster_id: &str) -> Result<(), OpenError> {
         check::cluster(&*self.engine, Some(cluster_id))?;
         let mut batch = WriteBatch::new();
@@ -216,7 +216,7 @@ impl Storage {
         self.write_synced(batch)
     }
 
-    /// Returns a weak reference to the database. Once it has no more owners the folder can be
+    /// Returns a weak reference to the database. Once it has no more owners the directory can be
     /// opened again.
     pub(crate) fn weak_engine(&self) -> Weak<dyn Engine> {
         Arc::downgrade(&self.engine)
@@ -253,7 +253,7 @@ impl Storage {
 /// # Errors
 /// The database cannot be created, or exists with another format.
 pub(crate) fn create(dir: &Path) -> Result<RocksEngine, OpenError> {
-    let engine = RocksEngine::open(&dir.join(DATABASE_FOLDER))?;
+    let engine = RocksEngine::open(&dir.join(DATABASE_DIR))?;
     check::format(&engine)?;
     Ok(engine)
 }
@@ -269,9 +269,9 @@ pub(crate) fn open_stopped(
     cluster_id: &str,
     levels: Levels,
 ) -> Result<Arc<dyn Engine>, OpenError> {
-    let database = dir.join(DATABASE_FOLDER);
+    let database = dir.join(DATABASE_DIR);
     fs::metadata(&database)
-        .map_err(|source| OpenError::Folder { dir: database.clone(), source })?;
+        .map_err(|source| OpenError::DataDir { dir: database.clone(), source })?;
     check::version(&database, levels)?;
     let engine: Arc<dyn Engine> = Arc::new(RocksEngine::open(&database)?);
     check::format(&*engine)?;
@@ -285,7 +285,7 @@ pub(crate) fn open_stopped(
     Ok(engine)
 }
 
-/// Returns the folder of the snapshots of the store below `dir`.
+/// Returns the directory of the snapshots of the store below `dir`.
 pub(crate) fn snapshot_dir(dir: &Path) -> PathBuf {
-    dir.join(SNAPSHOT_FOLDER)
+    dir.join(SNAPSHOT_DIR)
 }

@@ -40,7 +40,7 @@ pub enum BootstrapOutcome {
 /// Error of forming a cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum BootstrapError {
-    /// The data folder or the configuration is invalid.
+    /// The data directory or the configuration is invalid.
     #[error(transparent)]
     Local(#[from] InitError),
     /// The existing cluster has no place for the replica.

@@ -3,7 +3,7 @@
 //!
 //! Every replica has the authority's private key, so each signs its own certificate: before the old
 //! one expires, on request, and when the authority is replaced. New credentials are first stored in
-//! the data folder, then used for new connections; existing connections stay open.
+//! the data directory, then used for new connections; existing connections stay open.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::membership::reseal::AuthorityError;
 use crate::replication::core::Core;
 use crate::replication::core::probe::CertificateState;
 use crate::timing::now;
-use crate::trust::identity::Folder;
+use crate::trust::identity::DataDir;
 use crate::trust::tls::{
     Authority, CERTIFICATE_LIFETIME, Credentials, PeerName, RENEW_BEFORE, ReplicaKey, Tls,
     TlsError, expires_ms, sha256,
@@ -127,7 +127,7 @@ impl Core {
     async fn take(&self, credentials: Credentials) -> Result<(), RenewError> {
         let tls = Tls::new(&credentials, self.time.clone())?;
         let credentials = Arc::new(credentials);
-        store(self.folder.clone(), Arc::clone(&credentials)).await?;
+        store(self.dir.clone(), Arc::clone(&credentials)).await?;
         self.tls.replace(&tls);
         self.credentials.store(credentials);
         self.pool.redial(self.timing.connect()).await;
@@ -302,9 +302,9 @@ fn others_than(own: &CertificateDer<'_>, cluster: &ClusterRow) -> Vec<Certificat
         .collect()
 }
 
-async fn store(folder: Folder, credentials: Arc<Credentials>) -> Result<(), RenewError> {
-    let stored = blocking::run(move || folder.renew(&credentials)).await;
-    stored.map_err(std::io::Error::other).and_then(|stored| stored).map_err(RenewError::Folder)
+async fn store(dir: DataDir, credentials: Arc<Credentials>) -> Result<(), RenewError> {
+    let stored = blocking::run(move || dir.renew(&credentials)).await;
+    stored.map_err(std::io::Error::other).and_then(|stored| stored).map_err(RenewError::DataDir)
 }
 
 fn digest(certificate: &[u8]) -> bytes::Bytes {
@@ -324,9 +324,9 @@ enum RenewError {
     /// The new credentials do not match each other.
     #[error("the new certificate is invalid")]
     Tls(#[from] TlsError),
-    /// The data folder cannot be written.
+    /// The data directory cannot be written.
     #[error("cannot store the new certificate")]
-    Folder(#[source] std::io::Error),
+    DataDir(#[source] std::io::Error),
 }
 
 #[cfg(test)]

@@ -3,14 +3,15 @@
 use time::OffsetDateTime;
 use uuid::Uuid;
 
-use crate::trust::identity::{FIRST_REPLICA, Folder, Identity};
+use crate::trust::identity::{DataDir, FIRST_REPLICA, Identity};
 use crate::trust::tls::{Authority, PeerName, ReplicaKey};
 use crate::{InitError, ReplicaConfig};
 
-/// Initialises a new cluster in the data folder and returns its id. For `expect` see [`Identity`].
+/// Initialises a new cluster in the data directory and returns its id. For `expect` see
+/// [`Identity`].
 pub(crate) fn init_cluster(config: &ReplicaConfig, expect: usize) -> Result<String, InitError> {
-    let folder = Folder::new(&config.data_dir);
-    folder.claim()?;
+    let dir = DataDir::new(&config.data_dir);
+    dir.claim()?;
     let cluster_id = Uuid::new_v4().to_string();
     let now = OffsetDateTime::now_utc();
     let failed = |error: crate::trust::tls::SignError| InitError::Certificates(error.into());
@@ -26,8 +27,7 @@ pub(crate) fn init_cluster(config: &ReplicaConfig, expect: usize) -> Result<Stri
         removed: false,
         expect,
     };
-    folder
-        .settle_first(&identity, &authority, &key, &certificate)
-        .map_err(|source| InitError::Folder { path: config.data_dir.clone(), source })?;
+    dir.settle_first(&identity, &authority, &key, &certificate)
+        .map_err(|source| InitError::DataDir { path: config.data_dir.clone(), source })?;
     Ok(cluster_id)
 }

@@ -14,29 +14,29 @@ use tower::service_fn;
 
 use crate::replication::network::connect;
 use crate::timing::Timing;
-use crate::trust::identity::{Folder, Identity, KnownPeer};
+use crate::trust::identity::{DataDir, Identity, KnownPeer};
 use crate::trust::tls::{PeerName, ReplicaKey, join_settings, sha256};
 use crate::{Cause, InitError, JoinError, JoinToken, ReplicaConfig, ReplicaId};
 
 /// Timeout of a join, which waits for a log entry and possibly for an election.
 pub(super) const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Joins with the token and writes the new replica's identity to the data folder. For `expect` see
-/// [`Identity`].
+/// Joins with the token and writes the new replica's identity to the data directory. For `expect`
+/// see [`Identity`].
 pub(crate) async fn join(
     config: &ReplicaConfig,
     token: &JoinToken,
     expect: usize,
 ) -> Result<ReplicaId, JoinError> {
-    let folder = Folder::new(&config.data_dir);
-    folder.claim()?;
-    let key = folder
+    let dir = DataDir::new(&config.data_dir);
+    dir.claim()?;
+    let key = dir
         .joining_key(&token.token_id)
-        .map_err(|error| folder_error(&folder, std::io::Error::other(error)))?;
+        .map_err(|error| dir_error(&dir, std::io::Error::other(error)))?;
     let settings = join_settings(&token.cluster_id, token.ca_sha256)
         .map_err(|error| JoinError::Local(InitError::Certificates(error.into())))?;
     let granted = ask_all(config, token, &key, &settings).await?;
-    settle(&folder, &token.cluster_id, token.ca_sha256, &key, granted, expect)
+    settle(&dir, &token.cluster_id, token.ca_sha256, &key, granted, expect)
 }
 
 async fn ask_all(
@@ -136,7 +136,7 @@ pub(super) fn has_key(certificate: &CertificateDer<'_>, public_key: &[u8]) -> bo
 
 /// Checks a granted join against the expected cluster and authority, and stores the identity.
 pub(super) fn settle(
-    folder: &Folder,
+    dir: &DataDir,
     cluster_id: &str,
     ca_sha256: [u8; 32],
     key: &ReplicaKey,
@@ -167,13 +167,13 @@ pub(super) fn settle(
         removed: false,
         expect,
     };
-    let settled = folder.settle(&identity, &authority, &certificate);
-    settled.map_err(|source| folder_error(folder, source))?;
+    let settled = dir.settle(&identity, &authority, &certificate);
+    settled.map_err(|source| dir_error(dir, source))?;
     Ok(ReplicaId(identity.replica_id))
 }
 
-pub(super) fn folder_error(folder: &Folder, source: std::io::Error) -> JoinError {
-    JoinError::Local(InitError::Folder { path: folder.path().to_owned(), source })
+pub(super) fn dir_error(dir: &DataDir, source: std::io::Error) -> JoinError {
+    JoinError::Local(InitError::DataDir { path: dir.path().to_owned(), source })
 }
 
 /// Error of a request that a replica sends before it has a certificate.

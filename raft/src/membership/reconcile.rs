@@ -138,9 +138,9 @@ impl Core {
         if self.records.load().cluster().is_some() {
             return;
         }
-        let folder = self.folder.clone();
+        let dir = self.dir.clone();
         let identity = self.identity.clone();
-        let read = blocking::run(move || folder.bootstrap(&identity)).await;
+        let read = blocking::run(move || dir.bootstrap(&identity)).await;
         let init = match read {
             Ok(Ok(Some(init))) => {
                 self.sealed(InitCluster { level: self.config.levels.max, ..init })
@@ -171,8 +171,8 @@ impl Core {
 
     /// Deletes the local copy of the authority's private key once the cluster has recorded it.
     async fn forget_bootstrap(&self) {
-        let folder = self.folder.clone();
-        let removed = blocking::run(move || folder.forget_bootstrap()).await;
+        let dir = self.dir.clone();
+        let removed = blocking::run(move || dir.forget_bootstrap()).await;
         if let Ok(Err(error)) = removed {
             tracing::warn!(%error, "cannot delete the certificate authority's key file");
         }

@@ -21,10 +21,10 @@ use tokio::net::{TcpListener, lookup_host};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
-use super::join::{JOIN_TIMEOUT, RequestError, dial, folder_error, request, settle};
+use super::join::{JOIN_TIMEOUT, RequestError, dial, dir_error, request, settle};
 use crate::replication::core::Core;
 use crate::timing::Timing;
-use crate::trust::identity::{Folder, Identity};
+use crate::trust::identity::{DataDir, Identity};
 use crate::trust::tls::{
     Credentials, ReplicaKey, expires_ms, rejoin_settings, sha256, uncertified_client,
     uncertified_server_with,
@@ -56,19 +56,19 @@ pub(crate) async fn rejoin(
     config: &ReplicaConfig,
     listener: &TcpListener,
 ) -> Result<ReplicaId, JoinError> {
-    let folder = Folder::new(&config.data_dir);
-    let identity = folder.identity().ok().flatten();
+    let dir = DataDir::new(&config.data_dir);
+    let identity = dir.identity().ok().flatten();
     let is_valid = |credentials: &Credentials| {
         credentials.check().is_ok() && expires_ms(&credentials.certificate) > config.clock.now_ms()
     };
-    let credentials = folder.credentials().ok().filter(is_valid);
+    let credentials = dir.credentials().ok().filter(is_valid);
     let certified = identity
         .as_ref()
         .zip(credentials.map(Arc::new))
         .filter(|(stored, own)| stored.has_certificate(own));
     let addrs = addresses(config, identity.as_ref());
     check_possible(config, &addrs, certified.is_some())?;
-    let key = next_key(&folder).await?;
+    let key = next_key(&dir).await?;
     let server = uncertified_server_with(&key, OffsetDateTime::now_utc())
         .map_err(|error| InitError::Certificates(error.into()))?;
     let asking = async {
@@ -107,7 +107,7 @@ impl Core {
             credentials: self.credentials.load_full(),
             running: true,
         };
-        ask_all(&self.config, &addrs, &next_key(&self.folder).await?, &proof).await
+        ask_all(&self.config, &addrs, &next_key(&self.dir).await?, &proof).await
     }
 }
 
@@ -137,20 +137,18 @@ fn check_possible(
     Err(JoinError::Refused { reason: reason.to_owned() })
 }
 
-async fn next_key(folder: &Folder) -> Result<ReplicaKey, JoinError> {
-    on_disk(folder, |folder| {
-        folder.next_key().map_err(|error| folder_error(folder, std::io::Error::other(error)))
-    })
-    .await
+async fn next_key(dir: &DataDir) -> Result<ReplicaKey, JoinError> {
+    on_disk(dir, |dir| dir.next_key().map_err(|error| dir_error(dir, std::io::Error::other(error))))
+        .await
 }
 
 async fn on_disk<T: Send + 'static>(
-    folder: &Folder,
-    work: impl FnOnce(&Folder) -> Result<T, JoinError> + Send + 'static,
+    dir: &DataDir,
+    work: impl FnOnce(&DataDir) -> Result<T, JoinError> + Send + 'static,
 ) -> Result<T, JoinError> {
-    let moved = folder.clone();
+    let moved = dir.clone();
     let done = blocking::run(move || work(&moved)).await;
-    done.map_err(|error| folder_error(folder, error.into()))?
+    done.map_err(|error| dir_error(dir, error.into()))?
 }
 
 /// Asks with the certificate if there is one, and else with the secret. The secret also follows a
@@ -260,12 +258,12 @@ async fn accept(
     cluster_id: String,
     granted: pb::JoinGranted,
 ) -> Result<ReplicaId, JoinError> {
-    let folder = Folder::new(&config.data_dir);
-    let key = next_key(&folder).await?;
-    on_disk(&folder, move |folder| {
-        folder.discard_set_aside().map_err(|error| folder_error(folder, error))?;
+    let dir = DataDir::new(&config.data_dir);
+    let key = next_key(&dir).await?;
+    on_disk(&dir, move |dir| {
+        dir.discard_set_aside().map_err(|error| dir_error(dir, error))?;
         let ca_sha256 = sha256(&granted.ca_certificate.as_ref().into());
-        settle(&folder.next(), &cluster_id, ca_sha256, &key, granted, 0)
+        settle(&dir.next(), &cluster_id, ca_sha256, &key, granted, 0)
     })
     .await
 }

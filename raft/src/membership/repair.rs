@@ -113,11 +113,11 @@ impl Core {
 
     /// Stores the members' addresses outside of the store, which may be lost when they are needed.
     async fn store_members(&self) {
-        let folder = self.folder.clone();
+        let dir = self.dir.clone();
         let identity = self.current_identity();
-        let stored = blocking::run(move || match folder.identity() {
+        let stored = blocking::run(move || match dir.identity() {
             Ok(Some(stored)) if !stored.removed && stored.peers != identity.peers => {
-                folder.mark_store(&identity)
+                dir.mark_store(&identity)
             }
             Ok(_) | Err(_) => Ok(()),
         });

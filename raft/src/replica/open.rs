@@ -1,4 +1,4 @@
-//! Opens the contents of a data folder, the identity, the certificates and the store, and checks
+//! Opens the contents of a data directory, the identity, the certificates and the store, and checks
 //! that they belong together.
 
 use std::path::Path;
@@ -13,52 +13,52 @@ use crate::fatal_slot::FatalSlot;
 use crate::log::engine::{Damage, check_present};
 use crate::log::meta;
 use crate::log::storage::{OpenError, Storage, StorageConfig};
-use crate::trust::identity::{DATABASE_FOLDER, Folder, Identity, IdentityError};
+use crate::trust::identity::{DATABASE_DIR, DataDir, Identity, IdentityError};
 use crate::trust::tls::{Credentials, PeerName};
 use crate::{
     DiskFailure, Fatal, InitError, LevelError, ReplicaConfig, ReplicaId, blocking, free_space,
 };
 
-/// Returns the id of the cluster, if the folder contains the identity of a replica.
+/// Returns the id of the cluster, if the directory contains the identity of a replica.
 pub(super) fn cluster_of(data_dir: &Path) -> Result<Option<String>, StartError> {
-    let folder = Folder::new(data_dir);
-    if let Some(next) = folder.next_identity() {
+    let dir = DataDir::new(data_dir);
+    if let Some(next) = dir.next_identity() {
         return Ok(Some(next.cluster_id));
     }
-    let identity = folder.identity().map_err(|error| identity_error(&folder, error))?;
-    if identity.is_none() && folder.is_half_restored() {
-        let path = folder.path().to_owned();
+    let identity = dir.identity().map_err(|error| identity_error(&dir, error))?;
+    if identity.is_none() && dir.is_half_restored() {
+        let path = dir.path().to_owned();
         return Err(StartError::HalfRestored(InitError::HalfRestored { path }));
     }
     Ok(identity.map(|identity| identity.cluster_id))
 }
 
-/// Reads the identity of the replica that the folder belongs to.
+/// Reads the identity of the replica that the directory belongs to.
 ///
 /// # Errors
-/// The folder belongs to no replica, or to a removed one.
-pub(super) fn read_identity(folder: &Folder) -> Result<Identity, StartError> {
-    let read = |error| identity_error(folder, error);
-    let identity = folder.identity().map_err(read)?.ok_or_else(|| no_identity(folder))?;
+/// The directory belongs to no replica, or to a removed one.
+pub(super) fn read_identity(dir: &DataDir) -> Result<Identity, StartError> {
+    let read = |error| identity_error(dir, error);
+    let identity = dir.identity().map_err(read)?.ok_or_else(|| no_identity(dir))?;
     if identity.removed {
         return Err(StartError::Removed {
-            path: folder.path().to_owned(),
+            path: dir.path().to_owned(),
             replica: ReplicaId(identity.replica_id),
         });
     }
     Ok(identity)
 }
 
-/// A folder with a store must not get the advice to create a cluster.
-fn no_identity(folder: &Folder) -> StartError {
-    let path = folder.path().to_owned();
-    if !path.join(DATABASE_FOLDER).join("CURRENT").exists() {
+/// A directory with a store must not get the advice to create a cluster.
+fn no_identity(dir: &DataDir) -> StartError {
+    let path = dir.path().to_owned();
+    if !path.join(DATABASE_DIR).join("CURRENT").exists() {
         return StartError::NoIdentity { path };
     }
     let reason = "it has a store, but identity.json is missing. Keep the folder. If `cluster recover` \
                   was interrupted, run it again; otherwise put that file back from a copy, replace \
                   this replica (`cluster replace` on another one), or restore a backup";
-    StartError::ForeignFolder { path, reason: reason.to_owned() }
+    StartError::ForeignDir { path, reason: reason.to_owned() }
 }
 
 /// Reads the replica's credentials.
@@ -66,40 +66,41 @@ fn no_identity(folder: &Folder) -> StartError {
 /// # Errors
 /// They belong to another replica.
 pub(super) fn read_credentials(
-    folder: &Folder,
+    dir: &DataDir,
     identity: &Identity,
 ) -> Result<Credentials, StartError> {
-    let read = |error| identity_error(folder, error);
-    let credentials = folder.credentials().map_err(read)?;
+    let read = |error| identity_error(dir, error);
+    let credentials = dir.credentials().map_err(read)?;
     let expected = PeerName::new(identity.cluster_id.clone(), identity.replica_id);
     match PeerName::of(&credentials.certificate) {
         Ok(name) if name == expected => Ok(credentials),
         Ok(name) => {
             let reason = format!("its identity is {expected}, its certificate is for {name}");
-            Err(damaged(folder.path(), reason))
+            Err(damaged(dir.path(), reason))
         }
-        Err(error) => Err(damaged(folder.path(), error)),
+        Err(error) => Err(damaged(dir.path(), error)),
     }
 }
 
-/// Completes a rejoin, and refuses a folder whose damage is known or needs no reading of the store.
-pub(super) fn check_folder(folder: &Folder) -> Result<(), StartError> {
-    let adopted = folder.adopt_next();
-    if let Some(kept) = adopted.map_err(|error| unreadable(folder.path(), error))? {
-        tracing::warn!(folder = %kept.display(), "former data set aside; replica rejoins");
+/// Completes a rejoin, and refuses a directory whose damage is known or needs no reading of the
+/// store.
+pub(super) fn check_dir(dir: &DataDir) -> Result<(), StartError> {
+    let adopted = dir.adopt_next();
+    if let Some(kept) = adopted.map_err(|error| unreadable(dir.path(), error))? {
+        tracing::warn!(dir = %kept.display(), "former data set aside; replica rejoins");
     }
-    let identity = read_identity(folder)?;
-    if let Some(reason) = folder.damage(&identity) {
-        let file = folder.damage_file();
+    let identity = read_identity(dir)?;
+    if let Some(reason) = dir.damage(&identity) {
+        let file = dir.damage_file();
         let hint =
             format!("an earlier start found this; to check again, delete {}", file.display());
-        return Err(damaged(folder.path(), format!("{reason} ({hint})")));
+        return Err(damaged(dir.path(), format!("{reason} ({hint})")));
     }
-    let credentials = read_credentials(folder, &identity)?;
-    credentials.check().map_err(|error| damaged(folder.path(), error))?;
-    match check_present(&folder.path().join(DATABASE_FOLDER)) {
+    let credentials = read_credentials(dir, &identity)?;
+    credentials.check().map_err(|error| damaged(dir.path(), error))?;
+    match check_present(&dir.path().join(DATABASE_DIR)) {
         Err(error) if identity.has_store && error.source.is::<Damage>() => {
-            Err(damaged(folder.path(), error))
+            Err(damaged(dir.path(), error))
         }
         Ok(()) | Err(_) => Ok(()),
     }
@@ -107,13 +108,13 @@ pub(super) fn check_folder(folder: &Folder) -> Result<(), StartError> {
 
 /// Stores a refusal because of damage. The attempt may have changed the files, so that the next
 /// one would not notice it.
-pub(super) fn remember_damage(folder: &Folder, error: &StartError) {
+pub(super) fn remember_damage(dir: &DataDir, error: &StartError) {
     if let StartError::Damaged { source, .. } = error
-        && let Ok(Some(identity)) = folder.identity()
-        && folder.damage(&identity).is_none()
-        && let Err(error) = folder.note_damage(&identity, chain(&**source))
+        && let Ok(Some(identity)) = dir.identity()
+        && dir.damage(&identity).is_none()
+        && let Err(error) = dir.note_damage(&identity, chain(&**source))
     {
-        tracing::warn!(%error, "cannot store the refusal of the data folder");
+        tracing::warn!(%error, "cannot store the refusal of the data directory");
     }
 }
 
@@ -149,13 +150,13 @@ pub(super) async fn open_storage(
             damaged(&config.data_dir, "the store is missing although the replica ran before")
         }
         Opening::Foreign(reason) => {
-            StartError::ForeignFolder { path: config.data_dir.clone(), reason }
+            StartError::ForeignDir { path: config.data_dir.clone(), reason }
         }
         Opening::Failed(error @ OpenError::WrongCluster { .. }) => {
-            StartError::ForeignFolder { path: config.data_dir.clone(), reason: error.to_string() }
+            StartError::ForeignDir { path: config.data_dir.clone(), reason: error.to_string() }
         }
         Opening::Failed(OpenError::Refused(reason)) => {
-            StartError::ForeignFolder { path: config.data_dir.clone(), reason }
+            StartError::ForeignDir { path: config.data_dir.clone(), reason }
         }
         Opening::Failed(error @ OpenError::Format { .. }) => {
             StartError::OtherVersion { path: config.data_dir.clone(), reason: error.to_string() }
@@ -236,7 +237,7 @@ fn disk_hook(on_failure: DiskFailure, fatal: FatalSlot) -> IoErrorHook {
     }
 }
 
-/// A folder whose content cannot be used.
+/// A directory whose content cannot be used.
 pub(super) fn unreadable(path: &Path, source: impl Into<crate::Cause>) -> StartError {
     StartError::Identity { path: path.to_owned(), source: source.into() }
 }
@@ -245,9 +246,9 @@ fn damaged(path: &Path, source: impl Into<crate::Cause>) -> StartError {
     StartError::Damaged { path: path.to_owned(), source: source.into() }
 }
 
-fn identity_error(folder: &Folder, error: IdentityError) -> StartError {
+fn identity_error(dir: &DataDir, error: IdentityError) -> StartError {
     match error.is_damage() {
-        true => damaged(folder.path(), error),
-        false => unreadable(folder.path(), error),
+        true => damaged(dir.path(), error),
+        false => unreadable(dir.path(), error),
     }
 }

@@ -14,7 +14,7 @@ use super::connection::{ConnectionTokens, Connections, Services};
 use super::listener::Listener;
 use super::observe::{initial_status, observe};
 use super::open::{
-    bind, check_folder, open_storage, read_credentials, read_identity, remember_damage, unreadable,
+    bind, check_dir, open_storage, read_credentials, read_identity, remember_damage, unreadable,
 };
 use super::service::PeerService;
 use super::stop::{Inner, StopTokens};
@@ -39,7 +39,7 @@ use crate::replication::network::{
     NetworkFactory, RemovedReplicas, Transport,
 };
 use crate::timing::{MULTIPLIERS, Timing};
-use crate::trust::identity::{Folder, Identity, IdentityError};
+use crate::trust::identity::{DataDir, Identity, IdentityError};
 use crate::trust::tls::{Credentials, PeerName, Tls};
 use crate::{FEATURE_LEVELS, Levels, ReplicaConfig, StateMachine, planted};
 
@@ -59,13 +59,13 @@ pub(super) async fn start(
         let dialer = Dialer::new(name, tls, addresses.clone(), overrides, timeout);
         Arc::new(dialer) as Arc<dyn Transport>
     };
-    let folder = Folder::new(&config.data_dir);
+    let dir = DataDir::new(&config.data_dir);
     let prepared = async {
-        check_folder(&folder)?;
+        check_dir(&dir)?;
         Box::pin(prepare(config, machine, open, Storage::open)).await
     }
     .await
-    .inspect_err(|error| remember_damage(&folder, error))?;
+    .inspect_err(|error| remember_damage(&dir, error))?;
     serve(&prepared, listener);
     let engine = prepared.storage.weak_engine();
     let inner = run(prepared).await?;
@@ -110,9 +110,9 @@ async fn prepare(
     + Send
     + 'static,
 ) -> Result<Prepared, StartError> {
-    let folder = Folder::new(&config.data_dir);
-    let identity = read_identity(&folder)?;
-    let credentials = read_credentials(&folder, &identity)?;
+    let dir = DataDir::new(&config.data_dir);
+    let identity = read_identity(&dir)?;
+    let credentials = read_credentials(&dir, &identity)?;
     let fatal = FatalSlot::new();
     let counters = Arc::new(Counters::default());
     let bound = {
@@ -123,20 +123,13 @@ async fn prepare(
     check_seal(&config, &storage);
     warn_of_long_gap(&config, &storage);
     if !identity.has_store {
-        let marked = folder.mark_store(&identity);
-        marked.map_err(|error| unreadable(folder.path(), error))?;
+        let marked = dir.mark_store(&identity);
+        marked.map_err(|error| unreadable(dir.path(), error))?;
     }
     let stops = StopTokens::default();
     let (reads, read_requests) = mpsc::channel(READ_QUEUE);
-    let parts = Parts {
-        config,
-        folder,
-        identity,
-        fatal,
-        counters,
-        reads,
-        stopping: stops.stopping.clone(),
-    };
+    let parts =
+        Parts { config, dir, identity, fatal, counters, reads, stopping: stops.stopping.clone() };
     let core = Arc::new(build_core(parts, credentials, open, &mut storage).await?);
     Ok(Prepared { core, storage, stops, tasks: TaskTracker::new(), read_requests })
 }
@@ -172,7 +165,7 @@ fn warn_of_long_gap(config: &ReplicaConfig, storage: &Storage) {
 /// Parts that exist before consensus.
 struct Parts {
     config: ReplicaConfig,
-    folder: Folder,
+    dir: DataDir,
     identity: Identity,
     fatal: FatalSlot,
     counters: Arc<Counters>,
@@ -201,7 +194,7 @@ fn build_network(
     }
     let name = PeerName::new(identity.cluster_id.clone(), identity.replica_id);
     let tls = Tls::new(credentials, storage.published().time.clone())
-        .map_err(|error| unreadable(parts.folder.path(), error))?;
+        .map_err(|error| unreadable(parts.dir.path(), error))?;
     let transport = open(&name, &tls, &addresses);
     let starts = Arc::clone(&storage.published().starts);
     let incarnations = Incarnations::new(identity.replica_id, starts, parts.fatal.clone());
@@ -235,7 +228,7 @@ async fn build_core(
 ) -> Result<Core, StartError> {
     let network = build_network(&parts, &credentials, open, storage)?;
     let Network { tls, pool, guard, removed_replicas } = network;
-    let Parts { config, folder, identity, fatal, counters, reads, stopping } = parts;
+    let Parts { config, dir, identity, fatal, counters, reads, stopping } = parts;
     let timing = Timing::new(config.timing_multiplier);
     let incarnation = storage.incarnation();
     let snapshot_failed = Arc::default();
@@ -279,7 +272,7 @@ async fn build_core(
         incarnation,
         config,
         timing,
-        folder,
+        dir,
         raft,
         pool,
         removed_replicas,
@@ -382,9 +375,9 @@ async fn run(prepared: Prepared) -> Result<Inner, StartError> {
 
 /// Initialises the first replica of a new cluster as its only voter.
 async fn initialize_first(core: &Core) -> Result<(), StartError> {
-    let unreadable = |error: IdentityError| unreadable(core.folder.path(), error);
+    let unreadable = |error: IdentityError| unreadable(core.dir.path(), error);
     let failed = |error: String| StartError::Consensus(error.into());
-    if core.folder.bootstrap(&core.identity).map_err(unreadable)?.is_none() {
+    if core.dir.bootstrap(&core.identity).map_err(unreadable)?.is_none() {
         return Ok(());
     }
     let initialized = core.raft.is_initialized().await;

@@ -84,9 +84,9 @@ impl Inner {
     async fn stop(&self, storage: &mut Option<Storage>, drain: bool) {
         if self.core.fatal.reported() == Some(Fatal::Removed) {
             // After a restart the replica knows of its removal without asking the cluster.
-            let marked = self.core.folder.mark_removed(&self.core.identity);
+            let marked = self.core.dir.mark_removed(&self.core.identity);
             if let Err(error) = marked {
-                tracing::warn!(%error, "cannot record the replica's removal in the data folder");
+                tracing::warn!(%error, "cannot record the replica's removal in the data directory");
             }
         }
         // Waits for the end of the core and has no other result.

@@ -1,4 +1,4 @@
-//! Verifies the data folder while the replica runs, and leaves a damaged store behind.
+//! Verifies the data directory while the replica runs, and leaves a damaged store behind.
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -92,7 +92,7 @@ enum Finding {
     Identity,
 }
 
-/// Checks the folder. With `rewrite`, the identity and the credentials are written again from
+/// Checks the directory. With `rewrite`, the identity and the credentials are written again from
 /// memory if they are damaged.
 async fn check(
     core: &Arc<Core>,
@@ -109,12 +109,10 @@ async fn check(
         });
         let credentials = core.credentials.load_full();
         // Beside another store, another identity may be right.
-        let is_intact = core.folder.has_identity()
-            && (!is_complete
-                || store.is_err()
-                || core.folder.contains(&core.identity, &credentials));
+        let is_intact = core.dir.has_identity()
+            && (!is_complete || store.is_err() || core.dir.contains(&core.identity, &credentials));
         if !is_intact && rewrite && !core.stopping.is_cancelled() {
-            match core.folder.rewrite(&core.current_identity(), &credentials) {
+            match core.dir.rewrite(&core.current_identity(), &credentials) {
                 Ok(()) => tracing::warn!("identity files were damaged and are written again"),
                 Err(error) => tracing::error!(%error, "cannot write the damaged identity files"),
             }

@@ -53,7 +53,7 @@ use crate::log::starts::Starts;
 use crate::log::type_config::{Member, TypeConfig};
 use crate::replication::network::{ConnectionPool, Guard, Inbound, LeaderContact, RemovedReplicas};
 use crate::timing::{Timing, now};
-use crate::trust::identity::{Folder, Identity};
+use crate::trust::identity::{DataDir, Identity};
 use crate::trust::tls::{Credentials, Tls};
 use crate::{Introducer, MessageHandler, ReadError, ReplicaConfig, Status};
 
@@ -69,7 +69,7 @@ pub(crate) struct Core {
     pub(crate) incarnation: u64,
     pub(crate) config: ReplicaConfig,
     pub(crate) timing: Timing,
-    pub(crate) folder: Folder,
+    pub(crate) dir: DataDir,
     pub(crate) raft: Consensus,
     pub(crate) applied: watch::Receiver<u64>,
     pub(crate) records: Arc<ArcSwap<ClusterRecords>>,

@@ -53,13 +53,13 @@ impl Disk {
     /// Opens the disk for a start of its replica. An access fails if `allows` returns false.
     ///
     /// # Errors
-    /// The disk has fewer writes than the marker of synced writes in `folder` says.
+    /// The disk has fewer writes than the marker of synced writes in `dir` says.
     pub fn open(
         &self,
-        folder: &Path,
+        dir: &Path,
         allows: impl Fn(Access) -> bool + Send + Sync + 'static,
     ) -> Result<OpenDisk, Cause> {
-        let synced = SyncedMark::open(folder)?;
+        let synced = SyncedMark::open(dir)?;
         synced.check(self.0.written())?;
         Ok(OpenDisk { disk: Arc::clone(&self.0), allows: Box::new(allows), synced })
     }

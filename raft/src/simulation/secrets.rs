@@ -9,7 +9,7 @@ use serde_json::json;
 use time::OffsetDateTime;
 
 use super::{CLUSTER, address};
-use crate::trust::identity::Folder;
+use crate::trust::identity::DataDir;
 use crate::trust::tls::{Authority, Credentials, PeerName, ReplicaKey};
 use crate::{Keyring, SealingKeys};
 
@@ -20,9 +20,9 @@ pub struct Secrets {
 }
 
 impl Secrets {
-    /// Creates the secrets; the sealing keys are in a file in `folder`.
-    pub fn create(folder: &Path) -> Self {
-        let keys = folder.join("sealing-keys");
+    /// Creates the secrets; the sealing keys are in a file in `dir`.
+    pub fn create(dir: &Path) -> Self {
+        let keys = dir.join("sealing-keys");
         SealingKeys::add_to_file(&keys).expect("sealing key file can be written");
         let authority = Authority::create(CLUSTER, OffsetDateTime::now_utc());
         Self { authority: authority.expect("certificate authority can be created"), keys }
@@ -33,7 +33,8 @@ impl Secrets {
         Keyring::new(SealingKeys::read(&self.keys).expect("sealing keys can be read"))
     }
 
-    /// Creates the folder of a replica with its certificate and its identity, in a cluster of `ids`.
+    /// Creates the directory of a replica with its certificate and its identity, in a cluster of
+    /// `ids`.
     pub fn certify(&self, id: u64, ids: &[u64], path: &Path) {
         let key = ReplicaKey::create().expect("replica key can be created");
         let name = PeerName::new(CLUSTER, id);
@@ -47,9 +48,9 @@ impl Secrets {
             renewed_at: 0,
             as_of: 0,
         };
-        let folder = Folder::new(path);
-        folder.claim().expect("folder is empty");
-        let stored = folder.renew(&credentials);
+        let dir = DataDir::new(path);
+        dir.claim().expect("directory is empty");
+        let stored = dir.renew(&credentials);
         stored.expect("certificate can be stored");
         let peers: Vec<_> = ids
             .iter()

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use rustix::process::geteuid;
 
-/// Creates a folder that only its owner can access; an existing folder is not changed.
+/// Creates a directory that only its owner can access; an existing directory is not changed.
 pub(super) fn create_private(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(path)
 }
@@ -17,9 +17,9 @@ pub(super) fn write_durably(path: &Path, content: &[u8]) -> io::Result<()> {
     write_through(&path.with_extension("tmp"), path, content)
 }
 
-/// Writes the file `path` atomically: writes and syncs the file `temp` in the same folder, renames
-/// it, and syncs the folder. The file is durable on return and readable by its owner only. A file
-/// that root replaces keeps its owner, who would otherwise lose access to it.
+/// Writes the file `path` atomically: writes and syncs the file `temp` in the same directory,
+/// renames it, and syncs the directory. The file is durable on return and readable by its owner
+/// only. A file that root replaces keeps its owner, who would otherwise lose access to it.
 pub(super) fn write_through(temp: &Path, path: &Path, content: &[u8]) -> io::Result<()> {
     // A crash may have left the temporary file, and its permissions are unknown.
     remove_if_exists(temp)?;
@@ -58,7 +58,7 @@ fn write_new(path: &Path, owner: Option<u32>, content: &[u8]) -> io::Result<()> 
 
 fn sync_parent(path: &Path) -> io::Result<()> {
     match path.parent() {
-        // The parent of a plain file name is the current folder.
+        // The parent of a plain file name is the current directory.
         Some(parent) if parent.as_os_str().is_empty() => File::open(".")?.sync_all(),
         Some(parent) => File::open(parent)?.sync_all(),
         None => Ok(()),

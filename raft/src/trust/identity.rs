@@ -1,8 +1,10 @@
-//! Identity of a data folder: the replica, its cluster, and the certificates and key that prove it.
+//! Identity of a data directory: the replica, its cluster, and the certificates and key that prove
+//! it.
 //!
-//! `identity.json` is written last, so that a folder either has an identity or has none: the files
-//! of an interrupted `init` or `join` are recognised and used again. The store in the same folder
-//! also contains the cluster id and the replica id; a folder in which they differ is rejected.
+//! `identity.json` is written last, so that a directory either has an identity or has none: the
+//! files of an interrupted `init` or `join` are recognised and used again. The store in the same
+//! directory also contains the cluster id and the replica id; a directory in which they differ is
+//! rejected.
 
 mod credentials;
 mod damage;
@@ -27,7 +29,7 @@ use crate::trust::files::{create_private, remove, write_durably};
 use crate::trust::tls::{Authority, Credentials, ReplicaKey};
 use crate::{Cause, ReplicaId};
 
-/// Cluster and replica that a data folder belongs to.
+/// Cluster and replica that a data directory belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Identity {
     /// UUID of the cluster.
@@ -67,19 +69,19 @@ struct Joining {
     token_id: String,
 }
 
-/// Data folder of a replica. This type covers its identity, certificates and key.
+/// Data directory of a replica. This type covers its identity, certificates and key.
 #[derive(Clone, Debug)]
-pub(crate) struct Folder {
+pub(crate) struct DataDir {
     path: PathBuf,
 }
 
-impl Folder {
-    /// Returns a handle for the folder at `path`, which need not exist.
+impl DataDir {
+    /// Returns a handle for the directory at `path`, which need not exist.
     pub(crate) fn new(path: impl Into<PathBuf>) -> Self {
         Self { path: path.into() }
     }
 
-    /// Returns the folder's path.
+    /// Returns the directory's path.
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }
@@ -118,7 +120,7 @@ impl Folder {
     /// Stores renewed credentials atomically and removes the previous ones.
     ///
     /// # Errors
-    /// The folder cannot be written.
+    /// The directory cannot be written.
     pub(crate) fn renew(&self, credentials: &Credentials) -> io::Result<()> {
         credentials::write(&self.path.join(RENEWED), credentials)?;
         // The replicated state contains the authority's key by now, so a remaining copy is removed
@@ -162,11 +164,11 @@ impl Folder {
         remove(&self.path.join(CA_KEY))
     }
 
-    /// Creates the folder if it is absent, and checks that it can take a new identity.
+    /// Creates the directory if it is absent, and checks that it can take a new identity.
     ///
     /// # Errors
-    /// The folder belongs to a replica, contains an unfinished restore, or contains files of other
-    /// programs.
+    /// The directory belongs to a replica, contains an unfinished restore, or contains files of
+    /// other programs.
     pub(crate) fn claim(&self) -> Result<(), InitError> {
         self.check_unowned()?;
         if self.is_half_restored() {
@@ -175,11 +177,11 @@ impl Folder {
         self.prepare()
     }
 
-    /// Like [`Self::claim`], for a restore into the folder: first removes the files of an
+    /// Like [`Self::claim`], for a restore into the directory: first removes the files of an
     /// interrupted attempt.
     ///
     /// # Errors
-    /// As [`Self::claim`], or another process restores into the folder.
+    /// As [`Self::claim`], or another process restores into the directory.
     pub(crate) fn claim_for_restore(&self) -> Result<(), InitError> {
         self.check_unowned()?;
         let discarded = self.discard_interrupted_restore();
@@ -200,26 +202,26 @@ impl Folder {
     }
 
     fn unusable(&self, source: io::Error) -> InitError {
-        InitError::Folder { path: self.path.clone(), source }
+        InitError::DataDir { path: self.path.clone(), source }
     }
 
     fn prepare(&self) -> Result<(), InitError> {
-        let folder = |source| self.unusable(source);
-        create_private(&self.path).map_err(folder)?;
-        for entry in std::fs::read_dir(&self.path).map_err(folder)? {
-            let found = entry.map_err(folder)?.file_name().to_string_lossy().into_owned();
+        let dir = |source| self.unusable(source);
+        create_private(&self.path).map_err(dir)?;
+        for entry in std::fs::read_dir(&self.path).map_err(dir)? {
+            let found = entry.map_err(dir)?.file_name().to_string_lossy().into_owned();
             if !OWN_LEFTOVERS.contains(&found.as_str()) {
                 return Err(InitError::NotEmpty { path: self.path.clone(), found });
             }
         }
-        create_private(&self.path.join(TLS)).map_err(folder)
+        create_private(&self.path.join(TLS)).map_err(dir)
     }
 
     /// Returns the key for a join: the key of an earlier attempt, also with another token, or a new
     /// one, stored durably.
     ///
     /// # Errors
-    /// The folder cannot be read or written.
+    /// The directory cannot be read or written.
     pub(crate) fn joining_key(&self, token_id: &str) -> Result<ReplicaKey, IdentityError> {
         let path = self.path.join(JOINING);
         // An interrupted `init` leaves the key of an authority that no replica uses.
@@ -240,7 +242,7 @@ impl Folder {
     /// Stores the identity and the certificates of a joined replica; its key is already stored.
     ///
     /// # Errors
-    /// The folder cannot be written.
+    /// The directory cannot be written.
     pub(crate) fn settle(
         &self,
         identity: &Identity,
@@ -262,7 +264,7 @@ impl Folder {
     /// Stores the identity, the certificates and the keys of a new cluster's first replica.
     ///
     /// # Errors
-    /// The folder cannot be written.
+    /// The directory cannot be written.
     pub(crate) fn settle_first(
         &self,
         identity: &Identity,
@@ -277,10 +279,10 @@ impl Folder {
     }
 
     /// Stores the identity, the certificates and the key of a new cluster's only replica, in a
-    /// folder that already contains the store.
+    /// directory that already contains the store.
     ///
     /// # Errors
-    /// The folder cannot be written.
+    /// The directory cannot be written.
     pub(crate) fn settle_alone(
         &self,
         identity: &Identity,
@@ -296,7 +298,7 @@ impl Folder {
     /// Records durably that the store exists.
     ///
     /// # Errors
-    /// The folder cannot be written.
+    /// The directory cannot be written.
     pub(crate) fn mark_store(&self, identity: &Identity) -> io::Result<()> {
         let marked = Identity { has_store: true, ..identity.clone() };
         write_durably(&self.path.join(IDENTITY), &json(&marked))
@@ -305,7 +307,7 @@ impl Folder {
     /// Records durably that the cluster has removed the replica.
     ///
     /// # Errors
-    /// The folder cannot be written.
+    /// The directory cannot be written.
     pub(crate) fn mark_removed(&self, identity: &Identity) -> io::Result<()> {
         let marked = Identity { has_store: true, removed: true, ..identity.clone() };
         write_durably(&self.path.join(IDENTITY), &json(&marked))
@@ -331,10 +333,10 @@ fn json(value: &impl Serialize) -> Vec<u8> {
 /// Id of the first replica of a new cluster; joining replicas get greater ones.
 pub(crate) const FIRST_REPLICA: u64 = 1;
 
-/// Folder of the database, below the data folder.
-pub(crate) const DATABASE_FOLDER: &str = "db";
-/// Folder of the snapshots, below the data folder.
-pub(crate) const SNAPSHOT_FOLDER: &str = "snap";
+/// Directory of the database, below the data directory.
+pub(crate) const DATABASE_DIR: &str = "db";
+/// Directory of the snapshots, below the data directory.
+pub(crate) const SNAPSHOT_DIR: &str = "snap";
 
 const IDENTITY: &str = "identity.json";
 const JOINING: &str = "joining.json";
@@ -346,14 +348,14 @@ const KEY: &str = "tls/replica.key";
 const RENEWED: &str = "tls/credentials.json";
 const PRIVATE_KEY_LABEL: &str = "PRIVATE KEY";
 
-/// Folder in which the next identity of a damaged replica is prepared.
+/// Directory in which the next identity of a damaged replica is prepared.
 const REJOINING: &str = "rejoining";
-/// Folder to which the identity and the store of a damaged replica are moved.
+/// Directory to which the identity and the store of a damaged replica are moved.
 const SET_ASIDE: &str = "damaged";
 /// File with the damage that a start has found.
 const DAMAGE: &str = "damage.json";
 
-/// Files that an interrupted `init` or `join` or a repair leaves, and folders that file systems
+/// Files that an interrupted `init` or `join` or a repair leaves, and directories that file systems
 /// create by themselves.
 const OWN_LEFTOVERS: [&str; 8] =
     [TLS, JOINING, "joining.tmp", "identity.tmp", REJOINING, SET_ASIDE, DAMAGE, "lost+found"];

@@ -82,8 +82,8 @@ async fn the_removal_of_a_whole_chain_is_detected_and_retention_is_not_reported(
 #[tokio::test]
 async fn syslog_gets_each_record_and_continues_after_a_restart() {
     let tailnet = with_users(1).await;
-    let folder = tempfile::tempdir().unwrap();
-    let (path, position_file) = (folder.path().join("log"), folder.path().join("position"));
+    let dir = tempfile::tempdir().unwrap();
+    let (path, position_file) = (dir.path().join("log"), dir.path().join("position"));
     let server = UnixDatagram::bind(&path).unwrap();
     let exporter = Exporter {
         cluster: tailnet.cluster.clone(),

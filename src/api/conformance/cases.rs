@@ -12,7 +12,7 @@ use serde_json::{Map, Value};
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-/// Environment variable for the folder of the conformance data.
+/// Environment variable for the directory of the conformance data.
 pub(super) const DATA: &str = "HYDRASCALE_CONFORMANCE_DIR";
 pub(super) const POLICY: &str = r#"{"acls":[{"action":"accept","src":["*"],"dst":["*:*"]}]}"#;
 pub(super) const AUTH: &str = "hskey-authreq-0123456789abcdef01234567";
@@ -185,15 +185,15 @@ impl Case {
 /// Returns a case for each golden file. The files are not part of the repository.
 pub(super) fn load() -> Result<Vec<Case>> {
     let data = std::env::var_os(DATA).with_context(|| format!("{DATA} is not set"))?;
-    let folder = PathBuf::from(data).join("apiv1");
+    let dir = PathBuf::from(data).join("apiv1");
     let mut cases = Vec::new();
     for &(name, seed, request) in CASES {
-        let file = folder.join(format!("TestAPIV1{name}.json"));
+        let file = dir.join(format!("TestAPIV1{name}.json"));
         let golden = std::fs::read_to_string(file).context(name)?.parse()?;
         let request = request.replace("AUTH", AUTH);
         cases.push(Case { name, seed, request, golden });
     }
-    let files = std::fs::read_dir(folder)?
+    let files = std::fs::read_dir(dir)?
         .flatten()
         .filter(|file| file.path().extension().is_some_and(|extension| extension == "json"));
     ensure!(files.count() == cases.len(), "a golden file has no case");

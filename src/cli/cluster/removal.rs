@@ -25,7 +25,7 @@ use crate::client::ClientError;
 use crate::context::Context;
 use crate::value::Value;
 
-/// File in the data folder with the replica's id and the flag that the cluster has removed it.
+/// File in the data directory with the replica's id and the flag that the cluster has removed it.
 const IDENTITY: &str = "identity.json";
 
 /// Members of [`IDENTITY`] that `leave` reads.
@@ -90,8 +90,8 @@ pub(super) async fn remove(args: RemoveArgs, context: &mut Context<'_, '_>) -> a
     })
     .await?;
     let done = format!(
-        "{} is removed and stops by itself if it is still running; delete its data folder. Its id \
-         is not reused",
+        "{} is removed and stops by itself if it is still running; delete its data directory. Its \
+         id is not reused",
         member.capitalized_label()
     );
     print_result(context, finished, &done, &format!("The {recorded}"), &answer)
@@ -135,7 +135,7 @@ async fn leave_here(wait: Duration, context: &mut Context<'_, '_>) -> anyhow::Re
     print_leaving(&member, &answer, context)
 }
 
-/// Returns the id in the data folder of this host if that replica has left the cluster.
+/// Returns the id in the data directory of this host if that replica has left the cluster.
 fn left_before(context: &Context<'_, '_>) -> Option<ReplicaId> {
     let path = context.data_dir()?.join(IDENTITY);
     let text = std::fs::read_to_string(path).ok()?;
@@ -149,14 +149,14 @@ fn print_leaving(
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     let done = format!(
-        "{} is leaving the cluster and then stops; delete its data folder. Its id is not reused",
+        "{} is leaving the cluster and then stops; delete its data directory. Its id is not reused",
         member.capitalized_label()
     );
     context.out.result(&done, answer)
 }
 
 fn print_left(id: ReplicaId, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let done = format!("Replica {id} has left the cluster permanently: delete its data folder");
+    let done = format!("Replica {id} has left the cluster permanently: delete its data directory");
     let id = id.to_string();
     let value = Value::object(&[("replicaId", id.as_str())]);
     context.out.result(&done, &value)

@@ -63,9 +63,9 @@ pub(super) fn answer(
     let mut command = with_names(tree, &Source::of(words, environment));
     command.build();
     let words = words.iter().map(OsString::from).collect();
-    let folder = std::env::current_dir().ok();
+    let dir = std::env::current_dir().ok();
     let mut candidates = Vec::new();
-    completer.write_complete(&mut command, words, folder.as_deref(), &mut candidates)?;
+    completer.write_complete(&mut command, words, dir.as_deref(), &mut candidates)?;
     out.bytes(&candidates)
 }
 

@@ -20,7 +20,7 @@ impl AtomicFile {
     /// [`Self::finish`].
     ///
     /// # Errors
-    /// The folder is not writable, or another process writes the same file.
+    /// The directory is not writable, or another process writes the same file.
     pub fn create(path: &Path) -> io::Result<Self> {
         let mut name = OsString::from(PREFIX);
         name.push(path.file_name().ok_or(io::ErrorKind::IsADirectory)?);
@@ -61,8 +61,8 @@ impl AtomicFile {
         self.file.sync_all()?;
         fs::rename(&self.temporary, &self.path)?;
         self.finished = true;
-        let folder = self.path.parent().filter(|path| *path != Path::new(""));
-        File::open(folder.unwrap_or_else(|| Path::new(".")))?.sync_all()
+        let dir = self.path.parent().filter(|path| *path != Path::new(""));
+        File::open(dir.unwrap_or_else(|| Path::new(".")))?.sync_all()
     }
 }
 
@@ -97,15 +97,15 @@ mod tests {
 
     #[test]
     fn a_file_has_its_name_once_it_is_whole_and_is_its_owners_alone() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("b");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("b");
         let mut broken_off = AtomicFile::create(&path).unwrap();
         broken_off.write_all(b"half").unwrap();
         assert!(!path.exists());
         let busy = AtomicFile::create(&path).map(drop).unwrap_err();
         assert_eq!(busy.kind(), io::ErrorKind::ResourceBusy);
         drop(broken_off);
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
 
         let mut whole = AtomicFile::create(&path).unwrap();
         whole.write_all(b"whole").unwrap();
@@ -113,6 +113,6 @@ mod tests {
         assert_eq!(fs::read(&path).unwrap(), b"whole");
         let mode = fs::metadata(&path).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
-        assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
     }
 }

@@ -41,7 +41,7 @@ pub(super) async fn recover(
     check_data_owner(&config.cluster.data_dir)?;
     let raft = raft_config(&config.cluster)?;
     if hydrascale_raft::is_recovery_interrupted(&raft)? {
-        context.out.note("completing an interrupted recovery of this data folder");
+        context.out.note("completing an interrupted recovery of this data directory");
     } else {
         let progress = context.out.progress();
         let asking = Box::pin(hydrascale_raft::examine(&raft, args.before_index));
@@ -67,7 +67,7 @@ async fn finish(
     before: Option<u64>,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
-    let folder = raft.data_dir.display().to_string();
+    let dir = raft.data_dir.display().to_string();
     let progress = context.out.progress();
     let recovering = progress.run_blocking("recovering", move |_| recover_readable(&raft, before));
     let Recovered { cluster_id, replica, kept } = recovering.await??;
@@ -75,15 +75,15 @@ async fn finish(
     let kept = kept.display().to_string();
     let limit = before.map(|index| format!(" before index {index}")).unwrap_or_default();
     let sentence = format!(
-        "Created cluster {cluster_id} as replica {replica} in {folder}, with all entries of the \
-         log{limit}. The old store is in {kept}: delete it once you have checked that no data is missing. \
-         Start the replica with `serve`, then join the other replicas with empty data folders. \
-         Never start a replica of the old cluster again"
+        "Created cluster {cluster_id} as replica {replica} in {dir}, with all entries of the \
+         log{limit}. The old store is in {kept}: delete it once you have checked that no data is \
+         missing. Start the replica with `serve`, then join the other replicas with empty data \
+         directories. Never start a replica of the old cluster again"
     );
     let members = [
         ("clusterId", cluster_id.as_str()),
         ("replicaId", replica.as_str()),
-        ("dataDir", folder.as_str()),
+        ("dataDir", dir.as_str()),
         ("kept", kept.as_str()),
     ];
     context.out.result(&sentence, &Value::object(&members))
@@ -117,7 +117,7 @@ fn check_no_member_running(others: &[LostMember]) -> anyhow::Result<()> {
         bail!(
             "{} is still running: if a majority of the voters is alive, replace the dead ones with \
              `cluster replace`; otherwise stop all replicas, recover the one whose log ends last, \
-             and join the others to it with empty data folders",
+             and join the others to it with empty data directories",
             answering.join(" and ")
         );
     }
@@ -125,8 +125,8 @@ fn check_no_member_running(others: &[LostMember]) -> anyhow::Result<()> {
         bail!(
             "an unknown process accepts connections at the address of {}: if it is that replica, \
              stop it permanently; if that replica was recovered or restored before, join this one \
-             to it with an empty data folder instead; if it is another program, make the address \
-             unreachable from this host; then try again",
+             to it with an empty data directory instead; if it is another program, make the \
+             address unreachable from this host; then try again",
             unclear.join(" and of ")
         );
     }

@@ -29,12 +29,12 @@ use crate::{Hooks, run};
 pub(super) const TIMING_MULTIPLIER: u32 = 3;
 
 /// Returns the backup of a single-replica cluster with a tailnet, a user and keys, and its state.
-async fn backup(folder: &TempDir) -> (Vec<u8>, Arc<Machine>) {
-    backup_of(folder, init()).await
+async fn backup(dir: &TempDir) -> (Vec<u8>, Arc<Machine>) {
+    backup_of(dir, init()).await
 }
 
-async fn backup_of(folder: &TempDir, tailnet: InitTailnet) -> (Vec<u8>, Arc<Machine>) {
-    let (replica, machine) = start(&folder.path().join("old"), tailnet).await;
+async fn backup_of(dir: &TempDir, tailnet: InitTailnet) -> (Vec<u8>, Arc<Machine>) {
+    let (replica, machine) = start(&dir.path().join("old"), tailnet).await;
     replica.read_index().await.unwrap();
     let mut stream = replica.backup().unwrap();
     let mut bytes = Vec::new();
@@ -114,18 +114,18 @@ fn sealed_tailnet(path: &Path) -> (KeyId, InitTailnet) {
 }
 
 /// Runs a command and returns its exit code, output and error output.
-fn call(folder: &Path, words: &[&str]) -> (u8, String, String) {
-    call_at(folder, words, false)
+fn call(dir: &Path, words: &[&str]) -> (u8, String, String) {
+    call_at(dir, words, false)
 }
 
 /// Like [`call`]; `is_terminal` tells if the output is a terminal.
-fn call_at(folder: &Path, words: &[&str], is_terminal: bool) -> (u8, String, String) {
-    let config = folder.join("config.yaml");
+fn call_at(dir: &Path, words: &[&str], is_terminal: bool) -> (u8, String, String) {
+    let config = dir.join("config.yaml");
     let text = "server_url: http://x.test\nprefixes:\n  v4: 100.64.0.0/10\n\
                 dns:\n  base_domain: tail.test\n  override_local_dns: false\n\
                 cluster:\n  data_dir: new\n  replica_name: new\n";
-    // The sealing key, if the folder has one.
-    let keys = match folder.join(KEY_FILE).exists() {
+    // The sealing key, if the directory has one.
+    let keys = match dir.join(KEY_FILE).exists() {
         true => format!("  sealing_key_file: {KEY_FILE}\n"),
         false => String::new(),
     };
@@ -147,14 +147,14 @@ fn call_at(folder: &Path, words: &[&str], is_terminal: bool) -> (u8, String, Str
 }
 
 /// Like [`call`], for use within a runtime: commands create their own.
-pub(super) fn call_apart(folder: &Path, words: &[&str]) -> (u8, String, String) {
-    std::thread::scope(|scope| scope.spawn(|| call(folder, words)).join()).unwrap()
+pub(super) fn call_apart(dir: &Path, words: &[&str]) -> (u8, String, String) {
+    std::thread::scope(|scope| scope.spawn(|| call(dir, words)).join()).unwrap()
 }
 
 #[tokio::test]
 async fn a_backup_is_counted_and_a_damaged_one_is_refused() {
-    let folder = TempDir::new().unwrap();
-    let (bytes, machine) = backup(&folder).await;
+    let dir = TempDir::new().unwrap();
+    let (bytes, machine) = backup(&dir).await;
     let contents = check(bytes.as_slice()).unwrap();
     assert_eq!((contents.users, contents.nodes), (1, 0));
     assert_eq!((contents.pre_auth_keys, contents.api_keys), (1, 1));
@@ -167,28 +167,28 @@ async fn a_backup_is_counted_and_a_damaged_one_is_refused() {
 }
 
 #[tokio::test]
-async fn a_restored_folder_has_the_state_with_its_keys_and_is_restored_once() {
-    let folder = TempDir::new().unwrap();
-    let (bytes, machine) = backup(&folder).await;
-    let file = folder.path().join("b.backup");
+async fn a_restored_directory_has_the_state_with_its_keys_and_is_restored_once() {
+    let dir = TempDir::new().unwrap();
+    let (bytes, machine) = backup(&dir).await;
+    let file = dir.path().join("b.backup");
     let name = file.display().to_string();
     fs::write(&file, &bytes[..bytes.len() - 3]).unwrap();
     let words = ["backup", "restore", &name];
-    let (code, _, err) = call_apart(folder.path(), &words);
+    let (code, _, err) = call_apart(dir.path(), &words);
     assert!(code == 1 && err.contains("truncated"), "{err}");
 
     fs::write(&file, &bytes).unwrap();
-    let (code, out, err) = call_apart(folder.path(), &["backup", "verify", &name]);
+    let (code, out, err) = call_apart(dir.path(), &["backup", "verify", &name]);
     assert!(code == 0 && out.contains("1 users, 0 nodes"), "{out}{err}");
     assert!(out.contains("secrets not sealed"), "{out}");
-    let (code, out, err) = call_apart(folder.path(), &words);
+    let (code, out, err) = call_apart(dir.path(), &words);
     assert!(code == 0 && out.contains("start it with `serve`"), "{out}{err}");
-    let (code, _, err) = call_apart(folder.path(), &words);
-    assert!(code == 1 && err.contains("choose an empty folder"), "{err}");
+    let (code, _, err) = call_apart(dir.path(), &words);
+    assert!(code == 1 && err.contains("choose an empty directory"), "{err}");
 
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap().to_string();
-    let mut config = ReplicaConfig::new(folder.path().join("new"), "new", addr);
+    let mut config = ReplicaConfig::new(dir.path().join("new"), "new", addr);
     config.timing_multiplier = TIMING_MULTIPLIER;
     let restored = Arc::new(Machine::new());
     let replica = Replica::start(config, listener, restored.clone()).await.unwrap();
@@ -202,41 +202,41 @@ async fn a_restored_folder_has_the_state_with_its_keys_and_is_restored_once() {
 
 #[tokio::test]
 async fn a_sealed_backup_names_its_key_and_is_not_restored_without_it() {
-    let folder = TempDir::new().unwrap();
-    let made = folder.path().join("made.key");
+    let dir = TempDir::new().unwrap();
+    let made = dir.path().join("made.key");
     let (key, sealed) = sealed_tailnet(&made);
-    let (bytes, _) = backup_of(&folder, sealed).await;
+    let (bytes, _) = backup_of(&dir, sealed).await;
     let (found, mut again) = sealing_key(bytes.as_slice()).unwrap();
     assert_eq!(found, Some(key));
     let mut whole = Vec::new();
     again.read_to_end(&mut whole).unwrap();
     assert!(whole == bytes, "the reader starts again at the first byte");
 
-    let file = folder.path().join("b.backup");
+    let file = dir.path().join("b.backup");
     fs::write(&file, &bytes).unwrap();
     let name = file.display().to_string();
-    let (code, out, err) = call_apart(folder.path(), &["backup", "verify", &name]);
+    let (code, out, err) = call_apart(dir.path(), &["backup", "verify", &name]);
     let named = format!("secrets sealed under key {key}");
     assert!(code == 0 && out.contains(&named), "{out}{err}");
     let restore = ["backup", "restore", &name];
-    let (code, _, err) = call_apart(folder.path(), &restore);
+    let (code, _, err) = call_apart(dir.path(), &restore);
     let refused = format!("sealed under key {key}, but no key is configured");
     assert!(code == 1 && err.contains(&refused), "{err}");
-    assert!(!folder.path().join("new").exists(), "no data folder was created");
+    assert!(!dir.path().join("new").exists(), "no data directory was created");
 
-    fs::rename(&made, folder.path().join(KEY_FILE)).unwrap();
-    let (code, out, err) = call_apart(folder.path(), &restore);
+    fs::rename(&made, dir.path().join(KEY_FILE)).unwrap();
+    let (code, out, err) = call_apart(dir.path(), &restore);
     assert_eq!(code, 0, "{out}{err}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_is_not_recovered_where_it_could_not_start_for_lack_of_the_sealing_key() {
-    let folder = TempDir::new().unwrap();
-    let made = folder.path().join("made.key");
+    let dir = TempDir::new().unwrap();
+    let made = dir.path().join("made.key");
     let (key, sealed) = sealed_tailnet(&made);
-    let data = folder.path().join("new");
+    let data = dir.path().join("new");
     let (first, _) = start(&data, sealed).await;
-    let lost = join(&first, &folder.path().join("lost")).await;
+    let lost = join(&first, &dir.path().join("lost")).await;
     for replica in [lost, first] {
         replica.abort().await;
     }
@@ -244,15 +244,15 @@ async fn a_replica_is_not_recovered_where_it_could_not_start_for_lack_of_the_sea
     let before = names(&data);
 
     let recover = ["cluster", "recover", "--unsafe", "--yes"];
-    let (code, _, err) = call_apart(folder.path(), &recover);
+    let (code, _, err) = call_apart(dir.path(), &recover);
     let refused = format!("sealed under key {key}, but no key is configured");
     assert!(code == 1 && err.contains(&refused), "{err}");
     assert!(err.contains("then recover again"), "{err}");
-    assert_eq!(names(&data), before, "the data folder is unchanged");
+    assert_eq!(names(&data), before, "the data directory is unchanged");
     assert!(fs::read(data.join("identity.json")).unwrap() == identity);
 
-    fs::rename(&made, folder.path().join(KEY_FILE)).unwrap();
-    let (code, out, err) = call_apart(folder.path(), &recover);
+    fs::rename(&made, dir.path().join(KEY_FILE)).unwrap();
+    let (code, out, err) = call_apart(dir.path(), &recover);
     assert!(code == 0 && out.contains("Start the replica with `serve`"), "{out}{err}");
 }
 
@@ -272,8 +272,8 @@ async fn join(first: &Replica, data_dir: &Path) -> Replica {
     other
 }
 
-fn names(folder: &Path) -> BTreeSet<OsString> {
-    let entries = fs::read_dir(folder).unwrap();
+fn names(dir: &Path) -> BTreeSet<OsString> {
+    let entries = fs::read_dir(dir).unwrap();
     entries.map(|entry| entry.unwrap().file_name()).collect()
 }
 
@@ -284,8 +284,8 @@ const IN_2100_MS: i64 = 4_102_444_800_000;
 
 #[test]
 fn a_backup_is_not_written_to_a_terminal() {
-    let folder = TempDir::new().unwrap();
-    let (code, out, err) = call_at(folder.path(), &["backup", "create", "-"], true);
+    let dir = TempDir::new().unwrap();
+    let (code, out, err) = call_at(dir.path(), &["backup", "create", "-"], true);
     assert!(code == 1 && err.contains("is a terminal"), "{err}");
     assert_eq!(out, "");
 }

@@ -52,20 +52,20 @@ const LOG_SECONDS: &str = "1750000000";
 pub(super) struct Replica {
     pub(super) environment: Environment,
     _server: Runtime,
-    _folder: TempDir,
+    _dir: TempDir,
 }
 
 impl Replica {
     /// Starts a replica; `fill` creates its nodes and serves it on the given socket.
     pub(super) fn start(fill: impl AsyncFnOnce(&Path)) -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let socket = folder.path().join("replica.sock");
+        let dir = tempfile::tempdir().unwrap();
+        let socket = dir.path().join("replica.sock");
         let server = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
         server.block_on(fill(socket.as_path()));
         Self {
             environment: environment(&[("HEADSCALE_UNIX_SOCKET", socket.to_str().unwrap())]),
             _server: server,
-            _folder: folder,
+            _dir: dir,
         }
     }
 

@@ -62,8 +62,8 @@ fn every_command_line_of_headscale_is_accepted() {
 
 #[test]
 fn configtest_and_the_dry_run_say_what_the_first_start_would_refuse_or_lose() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = |name: &str| folder.path().join(name);
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name);
     let database = rusqlite::Connection::open(path("db.sqlite")).unwrap();
     let rows = include_str!("../../migration/testdata/0.30.sql");
     database.execute_batch(rows).unwrap();
@@ -100,8 +100,8 @@ fn expand(line: &str) -> Vec<Vec<String>> {
 #[test]
 fn each_command_has_a_man_page_under_the_name_of_the_program() {
     for program in ["hydrascale", "headscale"] {
-        let folder = tempfile::tempdir().unwrap();
-        let pages = folder.path().join("man1");
+        let dir = tempfile::tempdir().unwrap();
+        let pages = dir.path().join("man1");
         let line = format!("{program} generate man --dir {}", pages.display());
         let (code, _, err) = call(&environment(&[]), &line, "");
         assert_eq!(code, 0, "{err}");

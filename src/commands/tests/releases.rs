@@ -13,18 +13,19 @@ use tokio::net::TcpListener;
 
 use super::backup::{TIMING_MULTIPLIER, call_apart};
 
-/// Release whose data folders this version must read.
+/// Release whose data directories this version must read.
 const PREVIOUS: &str = "0.1.0";
 
 fn testdata(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/testdata").join(path)
 }
 
-/// Starts a replica in the folder `new`, checks what every stored tailnet has, and returns its state.
-async fn start(folder: &Path) -> Arc<Machine> {
+/// Starts a replica in the directory `new`, checks what every stored tailnet has, and returns its
+/// state.
+async fn start(dir: &Path) -> Arc<Machine> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap().to_string();
-    let mut config = ReplicaConfig::new(folder.join("new"), "new", addr);
+    let mut config = ReplicaConfig::new(dir.join("new"), "new", addr);
     config.timing_multiplier = TIMING_MULTIPLIER;
     let machine = Arc::new(Machine::new());
     let replica = Replica::start(config, listener, machine.clone()).await.unwrap();
@@ -41,11 +42,11 @@ async fn start(folder: &Path) -> Arc<Machine> {
 }
 
 async fn restore(backup: &Path) -> Arc<Machine> {
-    let folder = TempDir::new().unwrap();
+    let dir = TempDir::new().unwrap();
     let words = ["backup", "restore", &backup.display().to_string()];
-    let (code, out, err) = call_apart(folder.path(), &words);
+    let (code, out, err) = call_apart(dir.path(), &words);
     assert_eq!(code, 0, "{out}{err}");
-    start(folder.path()).await
+    start(dir.path()).await
 }
 
 /// Checks the further objects of a release's data.
@@ -76,13 +77,13 @@ async fn the_backups_of_all_releases_are_restored() {
 }
 
 #[tokio::test]
-async fn the_data_folder_of_the_previous_release_is_read() {
-    let folder = TempDir::new().unwrap();
-    let data = folder.path().join("new");
+async fn the_data_directory_of_the_previous_release_is_read() {
+    let dir = TempDir::new().unwrap();
+    let data = dir.path().join("new");
     fs::create_dir(&data).unwrap();
     let archive = testdata("releases").join(PREVIOUS).join("data.tar.gz");
     let tar = Command::new("tar").current_dir(&data).arg("-xzf").arg(archive).status();
     assert!(tar.unwrap().success());
-    let machine = start(folder.path()).await;
+    let machine = start(dir.path()).await;
     check_release(&machine);
 }

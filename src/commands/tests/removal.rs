@@ -23,13 +23,13 @@ struct Three {
     control: LocalControl,
     environment: Environment,
     server: Runtime,
-    _folder: TempDir,
+    _dir: TempDir,
 }
 
 impl Three {
     fn start() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let socket = folder.path().join("replica.sock");
+        let dir = tempfile::tempdir().unwrap();
+        let socket = dir.path().join("replica.sock");
         let server = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
         let (cluster, control) = server.block_on(async {
             let mut world = TestTailnet::new().await;
@@ -42,7 +42,7 @@ impl Three {
             handles
         });
         let environment = environment(&[("HEADSCALE_UNIX_SOCKET", socket.to_str().unwrap())]);
-        Self { cluster, control, environment, server, _folder: folder }
+        Self { cluster, control, environment, server, _dir: dir }
     }
 
     /// Runs a command, confirms its question, and returns exit code, output and error output.
@@ -119,14 +119,14 @@ fn leave_again_after_the_replica_has_left_removes_no_other_replica() {
         assert_eq!(three.members(), [2, 3]);
     }
     let (out, _) = three.done("h cluster leave --force");
-    let left = "Replica 1 has left the cluster permanently: delete its data folder\n";
+    let left = "Replica 1 has left the cluster permanently: delete its data directory\n";
     assert_eq!(out, left);
 }
 
 #[test]
 fn leave_again_after_the_replica_has_ended_says_that_it_has_left() {
-    let folder = tempfile::tempdir().unwrap();
-    let data = folder.path().join("data");
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("data");
     let mut variables = replica_variables(data.to_str().unwrap());
     variables.extend([
         ("HYDRASCALE_UNIX_SOCKET", "/nonexistent/x.sock"),
@@ -146,7 +146,7 @@ fn leave_again_after_the_replica_has_ended_says_that_it_has_left() {
     identity["removed"] = true.into();
     std::fs::write(&path, identity.to_string()).unwrap();
     let (code, out, err) = call(&ended, "h cluster leave --force", "");
-    let left = "Replica 1 has left the cluster permanently: delete its data folder\n";
+    let left = "Replica 1 has left the cluster permanently: delete its data directory\n";
     assert_eq!((code, out.as_str(), err.as_str()), (0, left, ""));
 }
 

@@ -24,8 +24,8 @@ async fn lose_response(request: Request, next: Next) -> Response {
 
 #[test]
 fn a_transfer_repeated_after_a_lost_response_moves_leadership_once() {
-    let folder = tempfile::tempdir().unwrap();
-    let socket = folder.path().join("replica.sock");
+    let dir = tempfile::tempdir().unwrap();
+    let socket = dir.path().join("replica.sock");
     let server = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
     let cluster = server.block_on(async {
         let tailnet = TestTailnet::new().await;

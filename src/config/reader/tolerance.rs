@@ -22,7 +22,7 @@ const KEYS: &[(&str, &str)] = &[
     ("derp.paths", IGNORED),
     ("derp.server.ipv4", IGNORED),
     ("derp.server.ipv6", IGNORED),
-    ("derp.server.private_key_path", "the key is kept in the data folder"),
+    ("derp.server.private_key_path", "the key is kept in the data directory"),
     ("derp.server.region_code", DEFAULT),
     ("derp.server.region_id", "the lowest free id is used"),
     ("derp.server.region_name", DEFAULT),

@@ -73,11 +73,10 @@ impl Reader<'_> {
 
     /// Returns a known key that is similar to an unknown one.
     fn similar_key(&self, key: &str) -> Option<String> {
-        let (folder, name) = key.rsplit_once('.').unwrap_or(("", key));
+        let (dir, name) = key.rsplit_once('.').unwrap_or(("", key));
         let close = |candidate: &&String| {
-            let (other_folder, other) =
-                candidate.rsplit_once('.').unwrap_or(("", candidate.as_str()));
-            folder == other_folder && edit_distance(name, other) <= 2
+            let (other_dir, other) = candidate.rsplit_once('.').unwrap_or(("", candidate.as_str()));
+            dir == other_dir && edit_distance(name, other) <= 2
         };
         self.known.iter().find(close).cloned()
     }

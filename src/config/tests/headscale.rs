@@ -5,10 +5,10 @@ use std::path::Path;
 use super::{MINIMAL, check, check_with, notices};
 
 #[test]
-fn a_configuration_of_headscale_keeps_its_state_in_the_folder_that_containers_mount() {
+fn a_configuration_of_headscale_keeps_its_state_in_the_directory_that_containers_mount() {
     const DATABASE: &str = "database: {sqlite: {path: /nowhere/lib/db.sqlite}}\n";
     const KEY: &str = "noise: {private_key_path: /nowhere/keys/noise.key}\n";
-    let folder = |text: &str| check(&format!("{MINIMAL}{text}")).unwrap().cluster.data_dir;
+    let dir = |text: &str| check(&format!("{MINIMAL}{text}")).unwrap().cluster.data_dir;
     for (text, expected) in [
         (DATABASE.to_owned(), "/nowhere/lib/hydrascale"),
         (KEY.to_owned(), "/nowhere/keys/hydrascale"),
@@ -22,7 +22,7 @@ fn a_configuration_of_headscale_keeps_its_state_in_the_folder_that_containers_mo
         (format!("{DATABASE}cluster: {{replica_name: a}}\n"), "/var/lib/hydrascale"),
         (format!("{DATABASE}cluster: {{data_dir: /data}}\n"), "/data"),
     ] {
-        assert_eq!(folder(&text), Path::new(expected), "{text}");
+        assert_eq!(dir(&text), Path::new(expected), "{text}");
     }
 }
 

@@ -15,10 +15,10 @@ fn with(keys: &str) -> String {
 fn headscales_keys_are_the_first_provider_and_others_follow() {
     let text = with(
         "pkce: {enabled: true}, providers: {b: {issuer: 'https://b.example', client_id: b, \
-         client_secret_path: '${FOLDER}/$FILE.txt'}}",
+         client_secret_path: '${DIR}/$FILE.txt'}}",
     );
     let params = ("HEADSCALE_OIDC_EXTRA_PARAMS", r#"{"hd": "example.org"}"#);
-    let config = check_with(&[("FOLDER", "/run"), ("FILE", "b"), params], &text).unwrap();
+    let config = check_with(&[("DIR", "/run"), ("FILE", "b"), params], &text).unwrap();
     let (first, second) = (&config.oidc.providers[0], &config.oidc.providers[1]);
     assert_eq!([&first.name, &first.display_name], ["default", "id.example"]);
     assert_eq!(first.scope, ["openid", "profile", "email"]);

@@ -1,8 +1,9 @@
-//! Comparison with captures of Tailscale's service: every policy in the folder is compiled for the
-//! tailnet in which it was captured, and the results are compared with the results of the service.
+//! Comparison with captures of Tailscale's service: every policy in the directory is compiled for
+//! the tailnet in which it was captured, and the results are compared with the results of the
+//! service.
 //!
-//! The folder is `HYDRASCALE_CONFORMANCE_DIR`, and its README describes the comparison. The test is
-//! ignored; `make unit` runs it if that variable is set.
+//! The directory is `HYDRASCALE_CONFORMANCE_DIR`, and its README describes the comparison. The test
+//! is ignored; `make unit` runs it if that variable is set.
 
 mod case;
 mod compare;
@@ -25,8 +26,8 @@ const KINDS: [(&str, usize); 7] = [
 /// Maximum number of differences that are displayed per kind.
 const SHOWN_MAX: usize = 12;
 
-fn files(folder: &Path) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(folder).unwrap();
+fn files(dir: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(dir).unwrap();
     let mut files: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).collect();
     files.retain(|path| path.extension().is_some_and(|extension| extension == "json"));
     files.sort();
@@ -37,10 +38,10 @@ fn files(folder: &Path) -> Vec<PathBuf> {
 #[ignore = "needs the data in HYDRASCALE_CONFORMANCE_DIR"]
 fn results_match_the_captured_responses() {
     let data = std::env::var_os("HYDRASCALE_CONFORMANCE_DIR");
-    let folder = PathBuf::from(data.expect("HYDRASCALE_CONFORMANCE_DIR is not set")).join("policy");
+    let dir = PathBuf::from(data.expect("HYDRASCALE_CONFORMANCE_DIR is not set")).join("policy");
     let mut steps_back = Vec::new();
     for (kind, known) in KINDS {
-        let files = files(&folder.join(kind));
+        let files = files(&dir.join(kind));
         let mut passed = 0;
         let mut shown = Vec::new();
         for file in &files {

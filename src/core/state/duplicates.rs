@@ -1,5 +1,5 @@
 //! Detection of several clients that run with the keys of one node, as after a copy of its state
-//! folder.
+//! directory.
 //!
 //! A client creates a disco key at each start, which identifies its process. After a restart the
 //! old process never opens a stream again, and a client that roams keeps its process. So a node is

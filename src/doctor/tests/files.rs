@@ -27,14 +27,14 @@ fn chmod(path: impl AsRef<Path>, mode: u32) {
 
 /// Installation whose files everyone may use.
 struct Installation {
-    folder: TempDir,
+    dir: TempDir,
     config: hydrascale_config::Config,
 }
 
 impl Installation {
     fn new() -> Self {
-        let folder = tempfile::tempdir_in("/tmp").unwrap();
-        let path = folder.path();
+        let dir = tempfile::tempdir_in("/tmp").unwrap();
+        let path = dir.path();
         let lines = "policy: {path: policy}\nbackup: {directory: backups}\n\
                      oidc: {issuer: 'https://id.test', client_id: a, client_secret_path: secret}\n\
                      cluster: {sealing_key_file: sealing}\n";
@@ -52,11 +52,11 @@ impl Installation {
             chmod(path.join(name), 0o666);
         }
         chmod(path, 0o755);
-        Self { folder, config }
+        Self { dir, config }
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+        self.dir.path().join(name)
     }
 
     fn check(&self, user: &User, root: Option<&Path>) -> Report {
@@ -90,7 +90,7 @@ fn each_file_that_the_service_cannot_use_is_named_with_its_key() {
 }
 
 #[test]
-fn a_closed_folder_behind_a_symbolic_link_is_named() {
+fn a_closed_directory_behind_a_symbolic_link_is_named() {
     let installation = Installation::new();
     let [key, archive, real] =
         ["tls.key", "archive", "archive/1.pem"].map(|name| installation.path(name));
@@ -125,12 +125,12 @@ fn access_by_a_group_or_an_access_control_list_counts() {
 }
 
 #[test]
-fn a_folder_that_the_service_cannot_create_is_named() {
+fn a_directory_that_the_service_cannot_create_is_named() {
     let installation = Installation::new();
     fs::remove_dir(installation.path("backups")).unwrap();
     let report = installation.check(&service(), None);
     assert_names(&report, Files, Warning, &["install --directory --owner svc"]);
-    chmod(installation.folder.path(), 0o777);
+    chmod(installation.dir.path(), 0o777);
     assert_silent(&installation.check(&service(), None));
 }
 

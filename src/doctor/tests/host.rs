@@ -29,12 +29,12 @@ use crate::report::{Check, Report};
 const ELSEWHERE: [Check; 2] = [Check::Disk, Check::Backups];
 
 /// Returns a configuration in which the system chooses all other ports.
-fn with_ports(folder: &Path, url: &str, client: SocketAddr, lines: &str) -> Config {
+fn with_ports(dir: &Path, url: &str, client: SocketAddr, lines: &str) -> Config {
     let lines = format!(
         "listen_addr: {client}\nmetrics_listen_addr: ''\ngrpc_listen_addr: ''\n\
          derp: {{server: {{stun_listen_addr: '127.0.0.1:0'}}}}\n{lines}"
     );
-    let mut config = config(folder, url, &lines);
+    let mut config = config(dir, url, &lines);
     config.cluster.peer_listen.set_port(0);
     config
 }
@@ -48,24 +48,24 @@ async fn run(probe: &Probe, config: &Config, configtest: Configtest) -> Report {
 
 const VALID: Configtest = |_| Ok(ConfigCheck::default());
 
-fn socket(folder: &Path) -> UnixListener {
-    fs::create_dir(folder.join("run")).unwrap();
-    UnixListener::bind(folder.join("run/socket")).unwrap()
+fn socket(dir: &Path) -> UnixListener {
+    fs::create_dir(dir.join("run")).unwrap();
+    UnixListener::bind(dir.join("run/socket")).unwrap()
 }
 
 #[tokio::test]
 async fn a_sound_replica_has_no_findings_and_a_warning_of_the_cluster_appears_once() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let (cluster, _log) = cluster(1).await;
     let addr = Replica::default().join(&cluster).await;
-    let listener = socket(folder.path());
+    let listener = socket(dir.path());
     let shared = cluster.clone();
     let no_policy = r#"{"detail": "acl policy not found"}"#;
     let status = Router::new()
         .route("/api/v1/policy", get(async move || (StatusCode::NOT_FOUND, no_policy)))
         .fallback(async move || axum::Json(shared.report()));
     tokio::spawn(async { axum::serve(listener, status).await });
-    let config = with_ports(folder.path(), &format!("http://{addr}"), addr, "");
+    let config = with_ports(dir.path(), &format!("http://{addr}"), addr, "");
     let report = run(&probe(), &config, VALID).await;
     assert_silent(&report);
     assert_eq!((report.found(), report.not_checked.len()), (None, ELSEWHERE.len()));
@@ -90,10 +90,10 @@ async fn a_sound_replica_has_no_findings_and_a_warning_of_the_cluster_appears_on
 
 #[tokio::test]
 async fn a_frozen_replica_is_named_and_does_not_stop_the_run() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let (_listener, addr) = listen().await;
-    let _socket = socket(folder.path());
-    let config = with_ports(folder.path(), &format!("http://{addr}"), addr, "");
+    let _socket = socket(dir.path());
+    let config = with_ports(dir.path(), &format!("http://{addr}"), addr, "");
     let probe = Probe { timeout: SHORT, ..probe() };
     let report = run(&probe, &config, VALID).await;
     let checks: Vec<Check> = report.findings.iter().map(|finding| finding.check).collect();
@@ -116,10 +116,10 @@ async fn on_a_stopped_replica_its_ports_and_its_certificate_are_checked() {
     let (_listener, taken) = listen().await;
     let (free, foreign) = ("127.0.0.1:0".parse().unwrap(), "192.0.2.1:1".parse().unwrap());
     let check = async |client: SocketAddr, name: &str| {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let issued = Issued::new(name, [-1, 89]);
-        let tls = issued.install(folder.path());
-        let config = with_ports(folder.path(), &format!("https://{closed}"), client, tls);
+        let tls = issued.install(dir.path());
+        let config = with_ports(dir.path(), &format!("https://{closed}"), client, tls);
         let mut report = run(&issued.trusting(), &config, VALID).await;
         assert!(report.to_string().contains("this replica is not running: "));
         report.findings.retain(|finding| finding.check != Check::Cluster);
@@ -143,10 +143,10 @@ async fn on_a_stopped_replica_its_ports_and_its_certificate_are_checked() {
 
 #[tokio::test]
 async fn a_port_that_a_running_replica_has_not_opened_is_named() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let (_socket, closed) = closed_port();
     let (_listener, open) = listen().await;
-    let mut config = with_ports(folder.path(), "https://hs.test", open, "");
+    let mut config = with_ports(dir.path(), "https://hs.test", open, "");
     let mut report = Report::default();
     ports::check_open(&probe(), &config, &mut report).await;
     config.cluster.peer_advertise.host = open.ip().to_string();
@@ -166,7 +166,7 @@ async fn a_port_that_a_running_replica_has_not_opened_is_named() {
 
 #[test]
 fn two_keys_with_one_port_are_an_error() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     for (client, metrics, collides) in [
         ("127.0.0.1:1", "127.0.0.1:1", true),
         (":1", "127.0.0.1:1", true),
@@ -177,7 +177,7 @@ fn two_keys_with_one_port_are_an_error() {
     ] {
         let lines = format!("listen_addr: '{client}'\nmetrics_listen_addr: '{metrics}'");
         let mut found = ConfigCheck::default();
-        check_collisions(&config(folder.path(), "https://hs.test", &lines), &mut found);
+        check_collisions(&config(dir.path(), "https://hs.test", &lines), &mut found);
         assert_eq!(found.errors.len(), usize::from(collides), "{lines}: {found:?}");
     }
 }

@@ -40,19 +40,19 @@ fn url(text: &str) -> ServerUrl {
 
 /// Checks a replica behind a balancer, on the replica's host.
 async fn behind(balancer: Balancer, expects_proxy: bool, issued: Option<&Issued>) -> Report {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let mut replica = issued.map(Issued::replica).unwrap_or_default();
     replica.expects_proxy = expects_proxy;
     let addr = replica.start().await;
     let front = balancer.start(vec![addr]).await;
     let (url, tls) = match issued {
         Some(certificate) => {
-            (format!("https://hs.test:{}", front.port()), certificate.install(folder.path()))
+            (format!("https://hs.test:{}", front.port()), certificate.install(dir.path()))
         }
         None => (format!("http://{front}"), ""),
     };
     let proxy = if expects_proxy { EXPECTS_PROXY } else { "" };
-    let config = config(folder.path(), &url, &format!("listen_addr: {addr}\n{tls}{proxy}"));
+    let config = config(dir.path(), &url, &format!("listen_addr: {addr}\n{tls}{proxy}"));
     from_replica(&issued.map_or_else(probe, Issued::trusting), &config).await
 }
 
@@ -98,9 +98,9 @@ async fn a_replica_that_the_balancer_never_uses_is_named() {
     }
     let with = async |used: &[SocketAddr]| {
         let front = Balancer::SendsProxy.start(used.to_vec()).await;
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let lines = format!("listen_addr: {}\n{EXPECTS_PROXY}", addrs[0]);
-        from_replica(&probe(), &config(folder.path(), &format!("http://{front}"), &lines)).await
+        from_replica(&probe(), &config(dir.path(), &format!("http://{front}"), &lines)).await
     };
     assert_silent(&with(&addrs).await);
     let report = with(&addrs[1..]).await;
@@ -177,8 +177,8 @@ async fn a_name_that_leads_to_another_tailnet_is_named() {
     assert_names(&report, Check::Names, Error, &["at 127.0.0.2 has another key"]);
 
     let other = Replica::default().join(&cluster(2).await.0).await;
-    let folder = tempfile::tempdir().unwrap();
-    let config = config(folder.path(), &format!("http://{other}"), &format!("listen_addr: {own}"));
+    let dir = tempfile::tempdir().unwrap();
+    let config = config(dir.path(), &format!("http://{other}"), &format!("listen_addr: {own}"));
     let report = from_replica(probe, &config).await;
     assert_names(&report, Check::Names, Error, &["another key than this replica"]);
 }
@@ -196,8 +196,8 @@ async fn a_clock_that_differs_from_the_servers_is_named() {
 
 /// Checks `http` as port 80 of a running replica with these lines in its configuration.
 async fn with_port_80(http: SocketAddr, timeout: Duration, lines: &str) -> Report {
-    let folder = tempfile::tempdir().unwrap();
-    let config = &config(folder.path(), "https://hs.test", lines);
+    let dir = tempfile::tempdir().unwrap();
+    let config = &config(dir.path(), "https://hs.test", lines);
     let replica = url(&format!("http://{}", Replica::default().start().await));
     let diagnosis = diagnose(&probe(), Target::of(&replica, LOOPBACK)).await;
     let local = Local { config, diagnosis: diagnosis.unwrap().ok(), chain: Vec::new() };
@@ -242,8 +242,8 @@ async fn the_api_key_is_sent_only_to_an_address_that_it_is_configured_for() {
     cluster.raise_alarm("webhook", &Alarm::new(FindingCode::WebhookFailing, "fails")).await;
     let status = serde_json::to_string(&cluster.report()).unwrap();
     let addr = web_server(Router::new().fallback(async move || status)).await;
-    let folder = tempfile::tempdir().unwrap();
-    let mut client = config(folder.path(), "https://hs.test", "").client;
+    let dir = tempfile::tempdir().unwrap();
+    let mut client = config(dir.path(), "https://hs.test", "").client;
     client.api_key = Some(ApiSecret::new("key".to_owned()));
     let text = format!("http://{addr}");
     for (address, has_status) in [(text.as_str(), true), ("https://hs.test", false)] {

@@ -13,9 +13,9 @@ use crate::report::Report;
 use crate::report::Severity::Error;
 
 async fn check(probe: &Probe, issuer: &str, secret: &str) -> Report {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let lines = format!("oidc: {{issuer: '{issuer}', client_id: id, client_secret: {secret}}}");
-    provider::check(probe, &config(folder.path(), "https://hs.test", &lines)).await
+    provider::check(probe, &config(dir.path(), "https://hs.test", &lines)).await
 }
 
 #[tokio::test]

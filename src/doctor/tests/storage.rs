@@ -15,16 +15,16 @@ use crate::storage::check_backups;
 const BACKUP: &[u8] = include_bytes!("../../commands/tests/testdata/level_3.backup");
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// Checks a folder at hour 100. The files are given with the hour in which they were written.
+/// Checks a directory at hour 100. The files are given with the hour in which they were written.
 fn check(files: &[(&str, &[u8], u32)], cluster_id: Option<&str>) -> Report {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     for (name, content, hour) in files {
-        let path = folder.path().join(name);
+        let path = dir.path().join(name);
         fs::write(&path, content).unwrap();
         let file = File::open(path).unwrap();
         file.set_modified(UNIX_EPOCH + HOUR * *hour).unwrap();
     }
-    let config = BackupConfig { directory: folder.path().to_owned(), interval: HOUR * 24, keep: 7 };
+    let config = BackupConfig { directory: dir.path().to_owned(), interval: HOUR * 24, keep: 7 };
     let now = Timestamp::default().saturating_add(HOUR * 100);
     let mut report = Report::default();
     check_backups(Some(&config), cluster_id, now, &mut report);

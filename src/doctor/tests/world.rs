@@ -62,15 +62,15 @@ pub(super) fn assert_names(report: &Report, check: Check, severity: Severity, pa
     assert!(parts.iter().all(|part| text.contains(part)), "{text}");
 }
 
-/// Returns the configuration of a replica whose files are in `folder`.
-pub(super) fn config(folder: &Path, url: &str, lines: &str) -> Config {
+/// Returns the configuration of a replica whose files are in `dir`.
+pub(super) fn config(dir: &Path, url: &str, lines: &str) -> Config {
     let text = format!(
         "server_url: {url}\nprefixes: {{v4: 100.64.0.0/10}}\nunix_socket: run/socket\n\
          dns: {{base_domain: tail.test, override_local_dns: false}}\n{lines}"
     );
-    let path = folder.join("config.yaml");
+    let path = dir.join("config.yaml");
     fs::write(&path, text).unwrap();
-    let data = folder.join("data").display().to_string();
+    let data = dir.join("data").display().to_string();
     let variables = [("HYDRASCALE_CLUSTER_DATA_DIR".to_owned(), data)];
     Config::load(&Environment::new(variables, None), Some(&path)).unwrap()
 }
@@ -250,9 +250,9 @@ impl Issued {
     }
 
     /// Writes the files, and returns the lines of the configuration that name them.
-    pub(super) fn install(&self, folder: &Path) -> &'static str {
-        fs::write(folder.join("tls.crt"), self.chain()).unwrap();
-        fs::write(folder.join("tls.key"), &self.key).unwrap();
+    pub(super) fn install(&self, dir: &Path) -> &'static str {
+        fs::write(dir.join("tls.crt"), self.chain()).unwrap();
+        fs::write(dir.join("tls.key"), &self.key).unwrap();
         "tls_cert_path: tls.crt\ntls_key_path: tls.key\n"
     }
 

@@ -54,7 +54,7 @@ async fn a_replaced_shared_or_empty_token_is_refused_and_audited() {
     for (stored, sent, status) in
         [("a", "a", 200), ("c", "a", 401), ("c", "c", 200), ("b", "b", 401), ("", "", 401)]
     {
-        std::fs::write(api.folder.path().join("a"), stored.repeat(32)).unwrap();
+        std::fs::write(api.dir.path().join("a"), stored.repeat(32)).unwrap();
         tokio::time::sleep(std::time::Duration::from_secs(10)).await;
         api.token = sent.repeat(32);
         assert_eq!(api.send("GET", "Schemas", Value::Null).await.0, status);
@@ -112,17 +112,17 @@ struct Api {
     control: LocalControl,
     routers: parking_lot::Mutex<[Router; 2]>,
     token: String,
-    folder: TempDir,
+    dir: TempDir,
 }
 
 impl Api {
     async fn new() -> Self {
-        let folder = TempDir::new().unwrap();
+        let dir = TempDir::new().unwrap();
         for name in ["a", "b"] {
-            std::fs::write(folder.path().join(name), name.repeat(32) + "\n").unwrap();
+            std::fs::write(dir.path().join(name), name.repeat(32) + "\n").unwrap();
         }
         let environment = Environment::new([], Some("host".to_owned()));
-        let path = folder.path().join("config.yaml");
+        let path = dir.path().join("config.yaml");
         let config = Config::from_text(&environment, &path, CONFIG).unwrap();
         let start = Timestamp::from_unix_ms(1_750_000_000_000);
         let (cluster, control) = Tailnet::builder().at(start).start().await;
@@ -131,7 +131,7 @@ impl Api {
             let providers = super::Providers::new(&config.oidc).into();
             router(config.server_url.as_str(), providers, replica, &ScimMetrics::default())
         });
-        Self { cluster, control, routers: routers.into(), token: "a".repeat(32), folder }
+        Self { cluster, control, routers: routers.into(), token: "a".repeat(32), dir }
     }
 
     fn next_router(&self) -> Router {

@@ -19,8 +19,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 const WARNING_ID: &str = "hydrascale-duplicate-node";
 const WARNING_TITLE: &str = "Another device uses this identity";
 const WARNING_TEXT: &str = "Another device runs with a copy of the Tailscale state of this \
-    device, so peers reach neither reliably. On the copy, stop Tailscale, delete its state folder \
-    and log in again.";
+    device, so peers reach neither reliably. On the copy, stop Tailscale, delete its state \
+    directory and log in again.";
 
 /// Returns true if a client still reads the node's stream on this replica after one
 /// [`TAKEOVER_DELAY`]. The stream of a killed client can stay open for minutes.
@@ -52,7 +52,7 @@ pub(super) fn log_changes(before: &State, after: &State) {
         tracing::warn!(
             node.id = node.id.0,
             node.name = node.given_name,
-            "node runs on several devices; delete the state folder of each copy and log in again"
+            "node runs on several devices; delete the state directory of each copy and log in again"
         );
     }
     for node in before.duplicated_nodes().filter(|node| !after.is_duplicated(node.id)) {

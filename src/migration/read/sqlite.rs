@@ -51,9 +51,9 @@ fn text(value: ValueRef<'_>) -> Option<String> {
     }
 }
 
-/// Returns the URI that opens the database without changing its folder. SQLite creates files beside
-/// a database with a write-ahead log unless it is declared immutable, which hides the content of
-/// the log.
+/// Returns the URI that opens the database without changing its directory. SQLite creates files
+/// beside a database with a write-ahead log unless it is declared immutable, which hides the
+/// content of the log.
 fn uri(path: &Path, header: &[u8]) -> String {
     let path = path.to_string_lossy();
     let has = |suffix| fs::metadata(format!("{path}-{suffix}")).is_ok_and(|file| file.len() > 0);

@@ -14,12 +14,12 @@ const FRAME: usize = 24 + 4096;
 /// Copies the files with these suffixes of a database that is open.
 fn copy(importer: &Importer, suffixes: &[&str]) -> (Source, PathBuf) {
     let from = importer.source.database.path().unwrap().display();
-    let folder = tempfile::tempdir_in(importer.folder.path()).unwrap().keep();
+    let dir = tempfile::tempdir_in(importer.dir.path()).unwrap().keep();
     for suffix in suffixes {
-        let to = folder.join(format!("db.sqlite{suffix}"));
+        let to = dir.join(format!("db.sqlite{suffix}"));
         fs::copy(format!("{from}{suffix}"), to).unwrap();
     }
-    let path = folder.join("db.sqlite");
+    let path = dir.join("db.sqlite");
     let source =
         Source { database: HeadscaleDatabase::File(path.clone()), ..importer.source.clone() };
     (source, path)

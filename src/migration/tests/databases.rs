@@ -56,10 +56,10 @@ fn every_version_yields_the_same_tailnet_and_names_its_odd_rows() {
 
 #[test]
 fn a_closed_database_is_read_without_new_files() {
-    let Importer { database, folder, source, .. } = Importer::new(V30);
+    let Importer { database, dir, source, .. } = Importer::new(V30);
     drop(database);
     assert!(source.load().unwrap().is_some());
-    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2);
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2);
 }
 
 #[test]
@@ -130,13 +130,13 @@ fn an_exported_database_contains_the_same_tailnet() {
     assert!(importer.apply(Op::SetUserSuspended(suspend)));
     let first = export(&importer.state, &NOISE_KEY, importer.now);
     assert!(first.omitted.concat().contains("exported as expired (2)"));
-    let folder = importer.folder.path().join("export");
-    assert!(write_headscale(&first, &folder).unwrap().concat().contains("before 0.25"));
-    assert!(write_headscale(&first, &folder).is_err());
+    let dir = importer.dir.path().join("export");
+    assert!(write_headscale(&first, &dir).unwrap().concat().contains("before 0.25"));
+    assert!(write_headscale(&first, &dir).is_err());
 
     let mut other = Importer::new("");
-    other.source.database = HeadscaleDatabase::File(folder.join("db.sqlite"));
-    other.source.noise_key = Some(folder.join("noise_private.key"));
+    other.source.database = HeadscaleDatabase::File(dir.join("db.sqlite"));
+    other.source.noise_key = Some(dir.join("noise_private.key"));
     other.import();
     assert!(other.node(12).is_expired(other.now));
     let mut second = export(&other.state, &NOISE_KEY, other.now);
@@ -187,10 +187,10 @@ fn a_permanent_node_is_not_exported_as_ephemeral() {
     importer.import();
     let mut document = export(&importer.state, &NOISE_KEY, importer.now);
     document.nodes.iter_mut().for_each(|node| node.ephemeral = false);
-    let folder = importer.folder.path().join("export");
-    write_headscale(&document, &folder).unwrap();
+    let dir = importer.dir.path().join("export");
+    write_headscale(&document, &dir).unwrap();
     let mut other = Importer::new("");
-    other.source.database = HeadscaleDatabase::File(folder.join("db.sqlite"));
+    other.source.database = HeadscaleDatabase::File(dir.join("db.sqlite"));
     other.import();
     assert!(!other.node(20).ephemeral);
 }

@@ -24,7 +24,7 @@ pub(super) const NOISE_KEY: MachinePrivateKey = MachinePrivateKey::from_bytes([7
 pub(super) struct Importer {
     /// Stays open, so that all rows are only in the write-ahead log.
     pub(super) database: Connection,
-    pub(super) folder: TempDir,
+    pub(super) dir: TempDir,
     pub(super) source: Source,
     pub(super) state: State,
     pub(super) now: Timestamp,
@@ -32,12 +32,12 @@ pub(super) struct Importer {
 
 impl Importer {
     pub(super) fn new(fixture: &str) -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let [path, key] = ["db 100%.sqlite", "key"].map(|name| folder.path().join(name));
+        let dir = tempfile::tempdir().unwrap();
+        let [path, key] = ["db 100%.sqlite", "key"].map(|name| dir.path().join(name));
         fs::write(&key, NOISE_KEY.expose_text()).unwrap();
         let mut importer = Self {
             database: Connection::open(&path).unwrap(),
-            folder,
+            dir,
             source: Source {
                 noise_key: Some(key),
                 ..Source::new(HeadscaleDatabase::File(path), None)
@@ -58,7 +58,7 @@ impl Importer {
     }
 
     pub(super) fn set_policy_file(&mut self, text: &str) {
-        let path = self.folder.path().join("policy");
+        let path = self.dir.path().join("policy");
         fs::write(&path, text).unwrap();
         self.source.policy = PolicySource::File(path);
     }

@@ -87,13 +87,12 @@ fn objects_that_were_created_here_keep_their_ids_and_addresses() {
     assert_eq!(importer.node(23).given_name, "node-1");
 
     // After the way back, headscale has the IDs of this tailnet.
-    let folder = importer.folder.path().join("export");
+    let dir = importer.dir.path().join("export");
     let ids = importer.node_ids();
-    std::fs::write(importer.folder.path().join("key"), format!("privkey:{}", "1".repeat(64)))
-        .unwrap();
+    std::fs::write(importer.dir.path().join("key"), format!("privkey:{}", "1".repeat(64))).unwrap();
     assert!(importer.refusal().contains("Noise key cannot be replaced"));
-    write_headscale(&export(&importer.state, &NOISE_KEY, importer.now), &folder).unwrap();
-    importer.source.database = HeadscaleDatabase::File(folder.join("db.sqlite"));
+    write_headscale(&export(&importer.state, &NOISE_KEY, importer.now), &dir).unwrap();
+    importer.source.database = HeadscaleDatabase::File(dir.join("db.sqlite"));
     importer.source.noise_key = None;
     importer.import();
     assert_eq!((importer.node_ids(), importer.state.users().count()), (ids, 4));

@@ -52,8 +52,8 @@ mod tests {
     fn file_is_private_whole_and_replaceable() {
         use std::os::unix::fs::PermissionsExt;
 
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("a/b/secret");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a/b/secret");
         write_private(&path, b"one, longer").unwrap();
         write_private(&path, b"two").unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"two");

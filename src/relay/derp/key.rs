@@ -141,8 +141,8 @@ mod tests {
 
     #[test]
     fn key_is_made_once_and_read_again() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("derp/relay.key");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("derp/relay.key");
         let made = RelayPrivateKey::load_or_create(&path).unwrap();
         assert!(fs::read_to_string(&path).unwrap().starts_with("privkey:"));
         assert_eq!(RelayPrivateKey::load_or_create(&path).unwrap(), made);
@@ -150,8 +150,8 @@ mod tests {
 
     #[test]
     fn a_file_with_something_else_is_named_and_kept() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("relay.key");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("relay.key");
         fs::write(&path, "nodekey:00").unwrap();
         let error = RelayPrivateKey::load_or_create(&path).unwrap_err().to_string();
         assert!(error.contains("relay.key") && error.contains("privkey:"), "{error}");
@@ -169,10 +169,10 @@ mod tests {
 
     #[test]
     fn a_missing_key_file_is_not_replaced_silently() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let lines = hydrascale_config::telemetry::LogLines::collect();
         for _ in 0..2 {
-            RelayPrivateKey::load_or_create(&folder.path().join("relay.key")).unwrap();
+            RelayPrivateKey::load_or_create(&dir.path().join("relay.key")).unwrap();
         }
         assert_eq!(lines.text().matches("relay.key").count(), 1);
     }

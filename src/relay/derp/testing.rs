@@ -29,7 +29,7 @@ pub struct TestRelay {
     pub handle: RelayHandle,
     pub(super) public_key: [u8; 32],
     pub(crate) cert_name: String,
-    _folder: TempDir,
+    _dir: TempDir,
 }
 
 impl TestRelay {
@@ -43,8 +43,8 @@ impl TestRelay {
         admission: impl Fn(NodeKey) -> Verdict + Send + Sync + 'static,
         adjust: impl FnOnce(&mut RelayConfig),
     ) -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("relay-cert.pem");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("relay-cert.pem");
         let names = vec!["127.0.0.1".to_owned()];
         let source = CertificateSource::SelfSigned { path, names };
         let key = RelayPrivateKey::generate();
@@ -60,7 +60,7 @@ impl TestRelay {
         let server = RelayServer::start(Some(listener), config).unwrap();
         let handle = server.handle();
         let cert_name = handle.cert_name().borrow().clone().unwrap();
-        Self { public_key: handle.public_key(), server, handle, cert_name, _folder: folder }
+        Self { public_key: handle.public_key(), server, handle, cert_name, _dir: dir }
     }
 
     /// Connects a client and waits for its admission. `seed` determines its key.

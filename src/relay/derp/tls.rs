@@ -205,17 +205,17 @@ mod tests {
     const KEY: &str = "5e5e";
     const DAY: Duration = Duration::from_secs(86_400);
 
-    fn self_signed(folder: &Path, names: &[&str]) -> CertificateSource {
+    fn self_signed(dir: &Path, names: &[&str]) -> CertificateSource {
         CertificateSource::SelfSigned {
-            path: folder.join("relay-cert.pem"),
+            path: dir.join("relay-cert.pem"),
             names: names.iter().map(|&name| name.to_owned()).collect(),
         }
     }
 
     #[test]
     fn a_self_signed_certificate_survives_restarts_and_is_pinned() {
-        let folder = tempfile::tempdir().unwrap();
-        let source = self_signed(folder.path(), &["relay.example", "192.0.2.1"]);
+        let dir = tempfile::tempdir().unwrap();
+        let source = self_signed(dir.path(), &["relay.example", "192.0.2.1"]);
         let tls = RelayTls::load(source.clone(), KEY, NOW).unwrap();
         let pin = tls.cert_name().unwrap();
         assert_eq!(pin.len(), "sha256-raw:".len() + 64, "{pin}");
@@ -227,21 +227,21 @@ mod tests {
 
     #[test]
     fn a_self_signed_certificate_is_renewed_before_its_end_and_for_new_names() {
-        let folder = tempfile::tempdir().unwrap();
-        let tls = RelayTls::load(self_signed(folder.path(), &["relay.example"]), KEY, NOW).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let tls = RelayTls::load(self_signed(dir.path(), &["relay.example"]), KEY, NOW).unwrap();
         let pin = tls.cert_name();
         assert!(tls.refresh(NOW.saturating_add(DAY * 350)).unwrap());
         let renewed = tls.cert_name();
         assert_ne!(renewed, pin);
-        let moved = self_signed(folder.path(), &["other.example"]);
+        let moved = self_signed(dir.path(), &["other.example"]);
         let moved = RelayTls::load(moved, KEY, NOW.saturating_add(DAY * 350)).unwrap();
         assert_ne!(moved.cert_name(), renewed);
     }
 
     #[test]
     fn configured_files_are_read_again_when_they_change() {
-        let folder = tempfile::tempdir().unwrap();
-        let (cert, key) = (folder.path().join("cert.pem"), folder.path().join("key.pem"));
+        let dir = tempfile::tempdir().unwrap();
+        let (cert, key) = (dir.path().join("cert.pem"), dir.path().join("key.pem"));
         let write = || {
             let made = rcgen::generate_simple_self_signed(vec!["relay.example".into()]).unwrap();
             fs::write(&cert, made.cert.pem()).unwrap();
@@ -264,13 +264,12 @@ mod tests {
 
     #[test]
     fn problems_name_the_file() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("relay-cert.pem");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("relay-cert.pem");
         fs::write(&path, "no certificate").unwrap();
-        let error =
-            RelayTls::load(self_signed(folder.path(), &["a.example"]), KEY, NOW).unwrap_err();
+        let error = RelayTls::load(self_signed(dir.path(), &["a.example"]), KEY, NOW).unwrap_err();
         assert!(error.to_string().contains("relay-cert.pem"), "{error}");
-        let missing = folder.path().join("missing.pem");
+        let missing = dir.path().join("missing.pem");
         let files = CertificateFiles::new(missing.clone(), missing);
         let source = CertificateSource::Files(files);
         let error = RelayTls::load(source, KEY, NOW).unwrap_err();

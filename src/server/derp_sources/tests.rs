@@ -123,7 +123,7 @@ struct Leader {
     now: Instant,
     answer: Arc<Mutex<(StatusCode, String)>>,
     server: JoinSet<std::io::Result<()>>,
-    folder: TempDir,
+    dir: TempDir,
 }
 
 impl Leader {
@@ -137,23 +137,23 @@ impl Leader {
              auto_update_enabled: true, update_frequency: 1h}}",
             listener.local_addr().unwrap()
         );
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let environment = Environment::new([], Some("one".to_owned()));
         let config =
-            Config::from_text(&environment, &folder.path().join("config.yaml"), &text).unwrap();
+            Config::from_text(&environment, &dir.path().join("config.yaml"), &text).unwrap();
         let answer = Arc::new(Mutex::new((StatusCode::OK, map(1, &["a", "b"]))));
         let served = Arc::clone(&answer);
         let router = Router::new().fallback(move || std::future::ready(served.lock().clone()));
         let mut server = JoinSet::new();
         server.spawn(axum::serve(listener, router).into_future());
         let updater = Updater::new(&config.derp_sources, DerpSourceMetrics::default());
-        let leader = Self { cluster, config, updater, now: Instant::now(), answer, server, folder };
+        let leader = Self { cluster, config, updater, now: Instant::now(), answer, server, dir };
         leader.write("file");
         leader
     }
 
     fn write(&self, host: &str) {
-        fs::write(self.folder.path().join("derp.yaml"), map(2, &[host])).unwrap();
+        fs::write(self.dir.path().join("derp.yaml"), map(2, &[host])).unwrap();
     }
 
     /// Forgets everything but the replicated state, like a new leader.

@@ -26,8 +26,8 @@ const LOG_DELAY: Duration = Duration::from_secs(1);
 const FILLER: &str = "filler";
 /// Write sizes for filling a disk; the last bytes are written one by one.
 const PIECES: [usize; 3] = [1 << 20, 4096, 1];
-/// Limit for the size of this file, larger than any test disk: it detects a data folder that is not
-/// on a small disk.
+/// Limit for the size of this file, larger than any test disk: it detects a data directory that is
+/// not on a small disk.
 const FILLER_BYTES_MAX: u64 = 1 << 30;
 
 impl Executor<'_> {
@@ -42,7 +42,7 @@ impl Executor<'_> {
             loop {
                 ensure!(
                     len < FILLER_BYTES_MAX,
-                    "the data folder of replica {victim} is not on a small disk of its own"
+                    "the data directory of replica {victim} is not on a small disk of its own"
                 );
                 match file.write(&zeros) {
                     Ok(0) => break,
@@ -166,13 +166,13 @@ fn damage_file(data: PathBuf, damage: Damage) -> Result<String> {
 
 /// Returns the non-empty files of a kind in a stable order.
 fn files(data: &Path, kind: FileKind) -> Result<Vec<PathBuf>> {
-    let (folder, ending) = match kind {
+    let (dir, ending) = match kind {
         FileKind::Log => ("db", "log"),
         FileKind::Table => ("db", "sst"),
         FileKind::Snapshot => ("snap", ""),
     };
     let mut found = Vec::new();
-    for entry in fs::read_dir(data.join(folder))? {
+    for entry in fs::read_dir(data.join(dir))? {
         let entry = entry?;
         let path = entry.path();
         let fits = ending.is_empty() || path.extension().is_some_and(|one| one == ending);
@@ -194,25 +194,25 @@ mod tests {
 
     #[test]
     fn a_file_is_flipped_or_cut_and_the_others_stay() {
-        let folder = tempfile::tempdir().unwrap();
-        let database = folder.path().join("db");
+        let dir = tempfile::tempdir().unwrap();
+        let database = dir.path().join("db");
         fs::create_dir(&database).unwrap();
         let (table, log) = (database.join("1.sst"), database.join("2.log"));
         for path in [&table, &log] {
             fs::write(path, [0; 1000]).unwrap();
         }
-        let said = damage_file(folder.path().to_owned(), damage(DamageKind::Flip(1))).unwrap();
+        let said = damage_file(dir.path().to_owned(), damage(DamageKind::Flip(1))).unwrap();
         assert_eq!(said, "Flip(1) in db/1.sst of 1000 bytes");
         let ones = |path| -> u32 {
             let bytes = fs::read(path).unwrap();
             bytes.iter().map(|byte| byte.count_ones()).sum()
         };
         assert_eq!((ones(&table), ones(&log)), (1, 0));
-        damage_file(folder.path().to_owned(), damage(DamageKind::Cut(250))).unwrap();
+        damage_file(dir.path().to_owned(), damage(DamageKind::Cut(250))).unwrap();
         assert_eq!(fs::read(&table).unwrap().len(), 750);
         // Without a table, the log is damaged instead.
         fs::remove_file(&table).unwrap();
-        damage_file(folder.path().to_owned(), damage(DamageKind::Cut(1))).unwrap();
+        damage_file(dir.path().to_owned(), damage(DamageKind::Cut(1))).unwrap();
         assert_eq!(fs::read(&log).unwrap().len(), 999);
     }
 }

@@ -1,5 +1,5 @@
-//! A data folder that goes back in time. The other replicas keep running, so one of them has seen
-//! the replica in a later state, and the replica must refuse every start.
+//! A data directory that goes back in time. The other replicas keep running, so one of them has
+//! seen the replica in a later state, and the replica must refuse every start.
 
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use crate::nemesis::fault::Rollback;
 const REFUSAL_LIMIT: Duration = Duration::from_secs(30);
 
 impl Executor<'_> {
-    /// Copies the folder of a replica, puts the copy back after `age`, starts the replica several
-    /// times, and replaces it.
+    /// Copies the directory of a replica, puts the copy back after `age`, starts the replica
+    /// several times, and replaces it.
     pub(super) async fn roll_back(
         &mut self,
         victim: usize,
@@ -23,7 +23,7 @@ impl Executor<'_> {
         age: Duration,
     ) -> Result<()> {
         let id = self.cluster.id_of(victim).await?;
-        let copy = self.cluster.copy_folder(victim, rollback.copy_of).await?;
+        let copy = self.cluster.copy_dir(victim, rollback.copy_of).await?;
         // The copy lacks at least this change, whatever the workload does.
         let change = ["apikeys", "create"];
         self.cluster.retry_command(victim, &change).await?;
@@ -32,7 +32,7 @@ impl Executor<'_> {
         self.cluster.put_back(&copy).await?;
         for start in 1..=rollback.starts {
             let refused = self.start_refused(victim).await;
-            refused.with_context(|| format!("start {start} with the old folder"))?;
+            refused.with_context(|| format!("start {start} with the old directory"))?;
         }
         self.replace_stopped(victim, &id).await
     }

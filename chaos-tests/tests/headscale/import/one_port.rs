@@ -123,9 +123,9 @@ async fn plain(context: Context) -> Result<()> {
 /// addresses differ, because all replicas run on one host.
 fn prepare(context: &Context, index: usize) -> Result<Server> {
     let server = Server::prepare(context, &format!("r{}", index + 1), V30, "")?;
-    let folder = &server.folder;
+    let dir = &server.dir;
     let address = replica_ip(index);
-    fs::write(folder.join("acl.json"), POLICY)?;
+    fs::write(dir.join("acl.json"), POLICY)?;
     let config = format!(
         "server_url: https://{CONTROL_NAME}:{CLIENT_PORT}
 listen_addr: {address}:{CLIENT_PORT}
@@ -147,19 +147,19 @@ derp:
     stun_listen_addr: {address}:{STUN_PORT}
     ipv4: {}
 ",
-        folder.display(),
+        dir.display(),
         replica_ip(0)
     );
-    fs::write(folder.join("config.yaml"), config)?;
+    fs::write(dir.join("config.yaml"), config)?;
     if index > 0 {
-        fs::remove_file(folder.join("db.sqlite"))?;
-        fs::remove_file(folder.join("noise_private.key"))?;
+        fs::remove_file(dir.join("db.sqlite"))?;
+        fs::remove_file(dir.join("noise_private.key"))?;
     }
     Ok(server)
 }
 
 fn add_cluster_keys(server: &Server, index: usize) -> Result<()> {
-    let path = server.folder.join("config.yaml");
+    let path = server.dir.join("config.yaml");
     let own_address = format!("    ipv4: {}\n", replica_ip(0));
     fs::write(&path, fs::read_to_string(&path)?.replace(&own_address, ""))?;
     let peer = format!("{}:{PEER_PORT}", replica_ip(index));

@@ -25,24 +25,24 @@ const SETTINGS: &str = "port = 5433\nlisten_addresses = '127.0.0.1'\nunix_socket
     timezone = 'America/New_York'\ndynamic_shared_memory_type = mmap\n";
 
 pub(super) struct Postgres {
-    folder: PathBuf,
+    dir: PathBuf,
     _process: Process,
 }
 
 impl Postgres {
     /// Starts a server with the rows of a fixture for SQLite.
     pub(super) async fn start(context: &Context, fixture: &str) -> Result<Self> {
-        let folder = context.scratch().join("postgres");
-        fs::create_dir(&folder)?;
-        fs::write(folder.join("password"), "secret")?;
-        certificate::make(&folder, "127.0.0.1")?;
-        fs::set_permissions(certificate::both(&folder), fs::Permissions::from_mode(0o600))?;
-        for path in [&folder, &certificate::both(&folder)] {
+        let dir = context.scratch().join("postgres");
+        fs::create_dir(&dir)?;
+        fs::write(dir.join("password"), "secret")?;
+        certificate::make(&dir, "127.0.0.1")?;
+        fs::set_permissions(certificate::both(&dir), fs::Permissions::from_mode(0o600))?;
+        for path in [&dir, &certificate::both(&dir)] {
             chown(path, Some(USER), None)?;
         }
         let unprivileged = |name| {
             let mut command = program(name);
-            command.uid(USER).gid(USER).current_dir(&folder).args(["-D", "data"]);
+            command.uid(USER).gid(USER).current_dir(&dir).args(["-D", "data"]);
             command
         };
         run(unprivileged("initdb").args([
@@ -51,10 +51,10 @@ impl Postgres {
             "--pwfile=password",
         ]))
         .await?;
-        fs::write(folder.join("data/postgresql.conf"), SETTINGS)?;
-        fs::write(folder.join("data/pg_hba.conf"), "hostssl all all all scram-sha-256\n")?;
+        fs::write(dir.join("data/postgresql.conf"), SETTINGS)?;
+        fs::write(dir.join("data/pg_hba.conf"), "hostssl all all all scram-sha-256\n")?;
         let process =
-            Process::start("postgres", unprivileged("postgres"), &folder.join("postgres.log"))?;
+            Process::start("postgres", unprivileged("postgres"), &dir.join("postgres.log"))?;
         let is_ready = |line: &str| line.contains("ready to accept connections");
         process.log().wait_for("PostgreSQL is ready", Mark::START, STEP_LIMIT, is_ready).await?;
         let rows = fixture
@@ -62,16 +62,16 @@ impl Postgres {
             .replace(" numeric", " boolean")
             .replace(" blob", " bytea");
         run(program("psql").args([URL, "-c", &rows])).await?;
-        Ok(Self { folder, _process: process })
+        Ok(Self { dir, _process: process })
     }
 
     pub(super) fn certificate(&self) -> PathBuf {
-        certificate::both(&self.folder)
+        certificate::both(&self.dir)
     }
 
     /// Returns the path of a new dump.
     pub(super) async fn dump(&self, format: &str) -> Result<String> {
-        let path = self.folder.join(format).display().to_string();
+        let path = self.dir.join(format).display().to_string();
         run(program("pg_dump").args([URL, "--format", format, "--file", &path])).await?;
         Ok(path)
     }

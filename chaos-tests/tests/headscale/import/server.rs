@@ -1,4 +1,4 @@
-//! Single server in a folder with the files of headscale.
+//! Single server in a directory with the files of headscale.
 
 use std::fs;
 use std::io::Write as _;
@@ -19,27 +19,27 @@ pub(crate) const NOISE_KEY: &str =
 pub(crate) const STEP_LIMIT: Duration = Duration::from_secs(120);
 
 pub(crate) struct Server {
-    pub(crate) folder: PathBuf,
+    pub(crate) dir: PathBuf,
 }
 
 impl Server {
     /// Creates the files; `rows` fills the database, and an empty `policy` selects its policy.
     pub(crate) fn prepare(context: &Context, name: &str, rows: &str, policy: &str) -> Result<Self> {
-        let folder = context.scratch().join(name);
-        fs::create_dir(&folder)?;
-        fs::write(folder.join("noise_private.key"), NOISE_KEY)?;
-        let database = rusqlite::Connection::open(folder.join("db.sqlite"))?;
+        let dir = context.scratch().join(name);
+        fs::create_dir(&dir)?;
+        fs::write(dir.join("noise_private.key"), NOISE_KEY)?;
+        let database = rusqlite::Connection::open(dir.join("db.sqlite"))?;
         database.execute_batch(&format!("BEGIN; {rows} COMMIT;"))?;
-        let server = Self { folder };
+        let server = Self { dir };
         server.configure(&format!(
             "server_url: http://{ADDRESS}\nlisten_addr: {ADDRESS}\nunix_socket: {}/socket\n\
              noise: {{private_key_path: noise_private.key}}\ndb_path: db.sqlite\n\
              prefixes: {{v4: 100.64.0.0/10, v6: 'fd7a:115c:a1e0::/48', allocation: random}}\n\
              dns: {{base_domain: tail.test, override_local_dns: false}}\ncli: {{timeout: 60s}}",
-            server.folder.display()
+            server.dir.display()
         ))?;
         if !policy.is_empty() {
-            fs::write(server.folder.join("acl.yaml"), policy)?;
+            fs::write(server.dir.join("acl.yaml"), policy)?;
             server.configure("acl_policy_path: acl.yaml")?;
         }
         Ok(server)
@@ -47,7 +47,7 @@ impl Server {
 
     /// Adds lines to the configuration.
     pub(crate) fn configure(&self, lines: &str) -> Result<()> {
-        let path = self.folder.join("config.yaml");
+        let path = self.dir.join("config.yaml");
         let mut file = fs::File::options().append(true).create(true).open(path)?;
         Ok(writeln!(file, "{lines}")?)
     }
@@ -55,12 +55,12 @@ impl Server {
     pub(crate) fn start(&self, flags: &[&str]) -> Result<Process> {
         let mut command = self.program();
         command.arg("serve").args(flags);
-        Process::start("server", command, &self.folder.join("server.log"))
+        Process::start("server", command, &self.dir.join("server.log"))
     }
 
     pub(crate) async fn wait_ready(&self) -> Result<()> {
         let is_ready = async || {
-            let answer = http::get_local(&self.folder.join("socket"), "/health/ready", STEP_LIMIT)
+            let answer = http::get_local(&self.dir.join("socket"), "/health/ready", STEP_LIMIT)
                 .await
                 .ok()?;
             (answer.status == 200).then_some(())
@@ -77,7 +77,7 @@ impl Server {
 
     fn program(&self) -> Command {
         let mut command = Command::new(Program::Server.path());
-        command.arg("--config").arg(self.folder.join("config.yaml"));
+        command.arg("--config").arg(self.dir.join("config.yaml"));
         command
     }
 }

@@ -14,31 +14,32 @@ use tokio::process::Command;
 pub(super) const STEP_LIMIT: Duration = Duration::from_secs(60);
 
 pub(super) struct Host {
-    folder: PathBuf,
+    dir: PathBuf,
 }
 
 impl Host {
-    /// Installs the executable in the scratch folder.
+    /// Installs the executable in the scratch directory.
     pub(super) fn prepare(context: &Context) -> Result<Self> {
-        let folder = context.scratch().join("host");
-        fs::create_dir(&folder)?;
-        std::os::unix::fs::symlink(Program::Server.path(), folder.join("headscale"))?;
-        fs::write(folder.join("answer"), "y\n")?;
-        Ok(Self { folder })
+        let dir = context.scratch().join("host");
+        fs::create_dir(&dir)?;
+        std::os::unix::fs::symlink(Program::Server.path(), dir.join("headscale"))?;
+        fs::write(dir.join("answer"), "y\n")?;
+        Ok(Self { dir })
     }
 
-    /// Writes a file. headscale's folders in its text are replaced by the folder of this host.
+    /// Writes a file. headscale's directories in its text are replaced by the directory of this
+    /// host.
     pub(super) fn write(&self, name: &str, text: &str) -> Result<()> {
-        let own = self.folder.display().to_string();
-        let folders = ["/etc/headscale", "/var/lib/headscale", "/var/run/headscale"];
-        let moved = |text: String, folder: &&str| text.replace(folder, &own);
-        let text = folders.iter().fold(text.to_owned(), moved);
-        Ok(fs::write(self.folder.join(name), text)?)
+        let own = self.dir.display().to_string();
+        let dirs = ["/etc/headscale", "/var/lib/headscale", "/var/run/headscale"];
+        let moved = |text: String, dir: &&str| text.replace(dir, &own);
+        let text = dirs.iter().fold(text.to_owned(), moved);
+        Ok(fs::write(self.dir.join(name), text)?)
     }
 
     /// Starts the server and waits until it is healthy.
     pub(super) async fn serve(&self) -> Result<Process> {
-        let log = self.folder.join("server.log");
+        let log = self.dir.join("server.log");
         let server = Process::start("server", self.command("headscale serve"), &log)?;
         let is_healthy = async || self.run("headscale health").await.ok();
         wait::until("the server is healthy", STEP_LIMIT, is_healthy).await?;
@@ -47,7 +48,7 @@ impl Host {
 
     /// Runs a command line, confirms its question, and returns its output.
     pub(super) async fn run(&self, line: &str) -> Result<String> {
-        let answer = Stdio::from(fs::File::open(self.folder.join("answer"))?);
+        let answer = Stdio::from(fs::File::open(self.dir.join("answer"))?);
         let done = self.command(line).stdin(answer).output().await?;
         let errors = String::from_utf8_lossy(&done.stderr);
         ensure!(done.status.success(), "`{line}` failed: {errors}");
@@ -55,11 +56,11 @@ impl Host {
     }
 
     fn command(&self, line: &str) -> Command {
-        let mut command = Command::new(self.folder.join("headscale"));
+        let mut command = Command::new(self.dir.join("headscale"));
         command
             .args(line.split_whitespace().skip(1))
-            .current_dir(&self.folder)
-            .env("HEADSCALE_CONFIG", self.folder.join("config.yaml"));
+            .current_dir(&self.dir)
+            .env("HEADSCALE_CONFIG", self.dir.join("config.yaml"));
         command
     }
 }

@@ -96,7 +96,7 @@ fn log_keys_sort_as_their_indices() {
     assert!(matches!(log_index(b"short"), Err(CodecError::LogKey(5))));
 }
 
-/// The encoding of a row must never change, so that old data folders stay readable.
+/// The encoding of a row must never change, so that old data directories stay readable.
 #[test]
 fn a_rows_bytes_are_pinned() {
     let body = Some(proposal::Body::Command(Bytes::from_static(b"cmd")));

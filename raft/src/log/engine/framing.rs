@@ -19,8 +19,8 @@ use super::error::{Damage, EngineError, FILE, InUse};
 
 /// File that names the manifest.
 const CURRENT: &str = "CURRENT";
-/// Folder of [`CutCopy`], below the database's.
-const COPY_FOLDER: &str = "check";
+/// Directory of [`CutCopy`], below the database's.
+const COPY_DIR: &str = "check";
 
 /// First invalid record of a write-ahead log, where RocksDB would stop reading.
 #[derive(Debug, PartialEq, Eq)]
@@ -42,13 +42,13 @@ impl Tear {
     }
 }
 
-/// Checks the manifest of the database in `folder`, and returns the invalid records of its
+/// Checks the manifest of the database in `dir`, and returns the invalid records of its
 /// write-ahead logs. Changes no file.
 ///
 /// # Errors
 /// A file cannot be read, or the manifest is damaged.
-pub(super) fn check(folder: &Path) -> Result<Vec<Tear>, EngineError> {
-    if let Some(manifest) = manifest(folder).map_err(failed)?
+pub(super) fn check(dir: &Path) -> Result<Vec<Tear>, EngineError> {
+    if let Some(manifest) = manifest(dir).map_err(failed)?
         && let Some(offset) =
             first_invalid(&manifest, |record| !is_unfinished(record)).map_err(failed)?
     {
@@ -56,7 +56,7 @@ pub(super) fn check(folder: &Path) -> Result<Vec<Tear>, EngineError> {
         return Err(EngineError::new("check the manifest", damage));
     }
     let mut tears = Vec::new();
-    for (_, path) in write_ahead_logs(folder).map_err(failed)? {
+    for (_, path) in write_ahead_logs(dir).map_err(failed)? {
         if let Some(offset) = first_invalid(&path, |_| true).map_err(failed)? {
             tears.push(Tear { path, offset });
         }
@@ -64,15 +64,15 @@ pub(super) fn check(folder: &Path) -> Result<Vec<Tear>, EngineError> {
     Ok(tears)
 }
 
-/// Checks that `folder` has a database. RocksDB would otherwise create an empty one.
+/// Checks that `dir` has a database. RocksDB would otherwise create an empty one.
 ///
 /// # Errors
-/// The folder cannot be read, or the manifest or the file that names it is missing.
-pub(crate) fn check_present(folder: &Path) -> Result<(), EngineError> {
-    match manifest(folder).map_err(failed)? {
+/// The directory cannot be read, or the manifest or the file that names it is missing.
+pub(crate) fn check_present(dir: &Path) -> Result<(), EngineError> {
+    match manifest(dir).map_err(failed)? {
         Some(_) => Ok(()),
-        None if folder.join(CURRENT).exists() => Err(missing(folder.join("MANIFEST"))),
-        None => Err(missing(folder.join(CURRENT))),
+        None if dir.join(CURRENT).exists() => Err(missing(dir.join("MANIFEST"))),
+        None => Err(missing(dir.join(CURRENT))),
     }
 }
 
@@ -86,19 +86,19 @@ pub(super) fn failed(error: io::Error) -> EngineError {
 }
 
 /// Returns the path of the manifest, if it is named and exists.
-fn manifest(folder: &Path) -> io::Result<Option<PathBuf>> {
-    let current = match fs::read(folder.join(CURRENT)) {
+fn manifest(dir: &Path) -> io::Result<Option<PathBuf>> {
+    let current = match fs::read(dir.join(CURRENT)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         current => current?,
     };
-    let path = folder.join(String::from_utf8_lossy(&current).trim_end());
+    let path = dir.join(String::from_utf8_lossy(&current).trim_end());
     Ok(Some(path).filter(|path| path.is_file()))
 }
 
 /// Returns the numbers and paths of the write-ahead logs.
-pub(super) fn write_ahead_logs(folder: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
+pub(super) fn write_ahead_logs(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
     let mut logs = Vec::new();
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(dir)? {
         let entry = entry?;
         logs.extend(log_number(&entry).map(|number| (number, entry.path())));
     }
@@ -111,16 +111,16 @@ fn log_number(entry: &DirEntry) -> Option<u64> {
     number.filter(|_| entry.file_type().is_ok_and(|kind| kind.is_file()))
 }
 
-/// Folder with links to the files of a database, and with cut copies of its torn logs. It shows
+/// Directory with links to the files of a database, and with cut copies of its torn logs. It shows
 /// what a start would find, while the logs stay as they are. It is deleted when it is dropped.
 pub(super) struct CutCopy(PathBuf);
 
 impl CutCopy {
-    pub(super) fn new(folder: &Path, tears: &[Tear]) -> io::Result<Self> {
-        let copy = Self(folder.join(COPY_FOLDER));
+    pub(super) fn new(dir: &Path, tears: &[Tear]) -> io::Result<Self> {
+        let copy = Self(dir.join(COPY_DIR));
         // A crash may have left one.
         let _ = fs::remove_dir_all(&copy.0);
-        let entries: Vec<DirEntry> = fs::read_dir(folder)?.collect::<io::Result<_>>()?;
+        let entries: Vec<DirEntry> = fs::read_dir(dir)?.collect::<io::Result<_>>()?;
         fs::create_dir(&copy.0)?;
         for entry in entries {
             let target = copy.0.join(entry.file_name());
@@ -143,14 +143,14 @@ impl Drop for CutCopy {
     }
 }
 
-/// Locks the database in `folder` for as long as the returned file exists.
+/// Locks the database in `dir` for as long as the returned file exists.
 /// RocksDB takes its own lock too late for the check, and not at all to read.
-pub(super) fn lock(folder: &Path) -> Result<File, EngineError> {
+pub(super) fn lock(dir: &Path) -> Result<File, EngineError> {
     const STEP: &str = "lock the database";
     let file = File::options()
         .append(true)
         .create(true)
-        .open(folder.join(FILE))
+        .open(dir.join(FILE))
         .map_err(|error| EngineError::new(STEP, error))?;
     file.try_lock().map_err(|error| match error {
         TryLockError::Error(error) => EngineError::new(STEP, error),
@@ -226,21 +226,21 @@ mod tests {
 
     /// Opens a database whose write-ahead log has a record of several blocks and then a short one.
     /// Returns it with the position of the short record.
-    fn written(folder: &Path) -> (RocksEngine, u64) {
-        let engine = RocksEngine::open(folder).unwrap();
+    fn written(dir: &Path) -> (RocksEngine, u64) {
+        let engine = RocksEngine::open(dir).unwrap();
         let put = |bytes| {
             let mut batch = WriteBatch::new();
             batch.put(Table::State, "key", vec![1; bytes]);
             engine.write(batch).unwrap();
         };
         put(100_000);
-        let last = length(&file(folder, ".log"));
+        let last = length(&file(dir, ".log"));
         put(100);
         (engine, last)
     }
 
-    fn file(folder: &Path, part: &str) -> PathBuf {
-        let mut paths = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap());
+    fn file(dir: &Path, part: &str) -> PathBuf {
+        let mut paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap());
         let found = paths.find(|entry| entry.file_name().to_str().unwrap().contains(part));
         found.unwrap().path()
     }
@@ -257,28 +257,28 @@ mod tests {
 
     #[test]
     fn a_start_cannot_hang_at_a_damaged_record_because_rocksdb_never_reads_it() {
-        let folder = tempfile::tempdir().unwrap();
-        let (_, last) = written(folder.path());
-        let log = file(folder.path(), ".log");
+        let dir = tempfile::tempdir().unwrap();
+        let (_, last) = written(dir.path());
+        let log = file(dir.path(), ".log");
         assert!(first_invalid(&log, |_| true).unwrap().is_none());
         flip_last_byte(&log);
-        assert_eq!(check(folder.path()).unwrap()[0].offset, last);
-        RocksEngine::read_only(folder.path(), &[Table::State], |_| ()).unwrap();
-        assert_eq!(RocksEngine::open(folder.path()).unwrap().written(), 1);
+        assert_eq!(check(dir.path()).unwrap()[0].offset, last);
+        RocksEngine::read_only(dir.path(), &[Table::State], |_| ()).unwrap();
+        assert_eq!(RocksEngine::open(dir.path()).unwrap().written(), 1);
     }
 
     #[test]
     fn a_log_that_lost_a_synced_write_is_refused_and_left_as_it_is() {
         for is_mark_emptied in [false, true] {
-            let folder = tempfile::tempdir().unwrap();
-            written(folder.path()).0.sync().unwrap();
-            let log = file(folder.path(), ".log");
+            let dir = tempfile::tempdir().unwrap();
+            written(dir.path()).0.sync().unwrap();
+            let log = file(dir.path(), ".log");
             flip_last_byte(&log);
             if is_mark_emptied {
-                fs::write(folder.path().join(FILE), []).unwrap();
+                fs::write(dir.path().join(FILE), []).unwrap();
             }
             let damaged = fs::read(&log).unwrap();
-            let refused = RocksEngine::read_only(folder.path(), &[Table::Meta], |_| ());
+            let refused = RocksEngine::read_only(dir.path(), &[Table::Meta], |_| ());
             assert!(is_damage(&*refused.unwrap_err().source));
             assert_eq!(fs::read(&log).unwrap(), damaged);
         }
@@ -286,46 +286,46 @@ mod tests {
 
     #[test]
     fn the_files_of_an_open_database_are_not_cut() {
-        let folder = tempfile::tempdir().unwrap();
-        let (_engine, _) = written(folder.path());
-        let log = file(folder.path(), ".log");
+        let dir = tempfile::tempdir().unwrap();
+        let (_engine, _) = written(dir.path());
+        let log = file(dir.path(), ".log");
         let before = length(&log);
         flip_last_byte(&log);
-        let refused = RocksEngine::open(folder.path()).err().unwrap();
+        let refused = RocksEngine::open(dir.path()).err().unwrap();
         assert!(refused.is_in_use());
         assert_eq!(length(&log), before);
     }
 
     #[test]
     fn other_files_and_the_targets_of_links_are_not_cut() {
-        let folder = tempfile::tempdir().unwrap();
-        let notes = folder.path().join("notes.log");
+        let dir = tempfile::tempdir().unwrap();
+        let notes = dir.path().join("notes.log");
         fs::write(&notes, "the notes of an operator").unwrap();
-        symlink(&notes, folder.path().join("000001.log")).unwrap();
-        assert_eq!(check(folder.path()).unwrap(), []);
+        symlink(&notes, dir.path().join("000001.log")).unwrap();
+        assert_eq!(check(dir.path()).unwrap(), []);
     }
 
     #[test]
     fn a_manifest_may_end_with_zeros_but_is_refused_with_a_wrong_checksum() {
-        let folder = tempfile::tempdir().unwrap();
-        drop(written(folder.path()));
-        let manifest = file(folder.path(), "MANIFEST");
+        let dir = tempfile::tempdir().unwrap();
+        drop(written(dir.path()));
+        let manifest = file(dir.path(), "MANIFEST");
         let whole = fs::read(&manifest).unwrap();
         flip_last_byte(&manifest);
-        let refused = RocksEngine::open(folder.path()).err().unwrap();
+        let refused = RocksEngine::open(dir.path()).err().unwrap();
         assert!(is_damage(&*refused.source));
         fs::write(&manifest, [whole, vec![0; 40_000]].concat()).unwrap();
-        assert_eq!(RocksEngine::open(folder.path()).unwrap().written(), 2);
+        assert_eq!(RocksEngine::open(dir.path()).unwrap().written(), 2);
     }
 
     #[test]
     fn a_manifest_that_ends_within_a_record_is_left_to_rocksdb() {
-        let folder = tempfile::tempdir().unwrap();
-        drop(written(folder.path()));
-        let manifest = file(folder.path(), "MANIFEST");
+        let dir = tempfile::tempdir().unwrap();
+        drop(written(dir.path()));
+        let manifest = file(dir.path(), "MANIFEST");
         let torn = length(&manifest) - 1;
         cut(&manifest, torn - 1).unwrap();
-        check(folder.path()).unwrap();
+        check(dir.path()).unwrap();
         assert_eq!(length(&manifest), torn);
     }
 }

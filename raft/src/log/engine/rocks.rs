@@ -119,7 +119,8 @@ fn log_end(path: &Path) -> Result<Option<(u64, u64)>, EngineError> {
     Ok(Some((number, fs::metadata(log).map_err(framing::failed)?.len())))
 }
 
-/// Makes the next reads of the files in a folder come from the disk. A failure only weakens a check.
+/// Makes the next reads of the files in a directory come from the disk. A failure only weakens a
+/// check.
 fn evict_from_page_cache(path: &Path) {
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
     // Closing any descriptor of RocksDB's lock file would release its lock.

@@ -11,8 +11,8 @@
 //!
 //! The file is synced once, before the first write of the database. Afterwards it is written after
 //! each sync and not synced itself. A power loss can leave it older than the log, never newer, so
-//! that it never causes a healthy folder to be rejected. An empty file, or one filled with zeros,
-//! proves nothing: a log with an invalid record is then refused.
+//! that it never causes a healthy directory to be rejected. An empty file, or one filled with
+//! zeros, proves nothing: a log with an invalid record is then refused.
 
 use std::fs::File;
 use std::io;
@@ -32,12 +32,12 @@ pub(crate) struct SyncedMark {
 }
 
 impl SyncedMark {
-    /// Opens the mark of the database in `folder`. Without the file nothing is known to be synced.
-    pub(crate) fn open(folder: &Path) -> Result<Self, EngineError> {
+    /// Opens the mark of the database in `dir`. Without the file nothing is known to be synced.
+    pub(crate) fn open(dir: &Path) -> Result<Self, EngineError> {
         let failed = |error: io::Error| EngineError::new("open the synced mark", error);
         let mut options = File::options();
         options.read(true).write(true).create(true).truncate(false);
-        let file = options.open(folder.join(FILE)).map_err(failed)?;
+        let file = options.open(dir.join(FILE)).map_err(failed)?;
         let mut text = [0; BYTES];
         if file.metadata().map_err(failed)?.len() > 0 {
             file.read_exact_at(&mut text, 0)
@@ -115,11 +115,11 @@ mod tests {
 
     #[test]
     fn a_database_that_ends_before_what_was_synced_is_refused() {
-        let folder = tempfile::tempdir().unwrap();
-        let mark = SyncedMark::open(folder.path()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let mark = SyncedMark::open(dir.path()).unwrap();
         mark.check(0).unwrap();
         mark.note(17).unwrap();
-        let mark = SyncedMark::open(folder.path()).unwrap();
+        let mark = SyncedMark::open(dir.path()).unwrap();
         mark.check(17).unwrap();
         mark.check(18).unwrap();
         let refused = mark.check(16).unwrap_err();
@@ -128,27 +128,27 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_whose_bytes_a_power_loss_took_refuses_no_healthy_folder() {
-        let folder = tempfile::tempdir().unwrap();
+    fn a_mark_whose_bytes_a_power_loss_took_refuses_no_healthy_directory() {
+        let dir = tempfile::tempdir().unwrap();
         for left in [&[0; BYTES][..], &[]] {
-            std::fs::write(folder.path().join(FILE), left).unwrap();
-            SyncedMark::open(folder.path()).unwrap().check(0).unwrap();
+            std::fs::write(dir.path().join(FILE), left).unwrap();
+            SyncedMark::open(dir.path()).unwrap().check(0).unwrap();
         }
     }
 
     #[test]
     fn a_damaged_mark_is_refused() {
-        let folder = tempfile::tempdir().unwrap();
-        SyncedMark::open(folder.path()).unwrap().note(17).unwrap();
-        let path = folder.path().join(FILE);
+        let dir = tempfile::tempdir().unwrap();
+        SyncedMark::open(dir.path()).unwrap().note(17).unwrap();
+        let path = dir.path().join(FILE);
         let whole = std::fs::read(&path).unwrap();
         for place in 0..BYTES {
             let mut bytes = whole.clone();
             bytes[place] ^= 4;
             std::fs::write(&path, bytes).unwrap();
-            assert!(SyncedMark::open(folder.path()).is_err());
+            assert!(SyncedMark::open(dir.path()).is_err());
         }
         std::fs::write(&path, &whole[..5]).unwrap();
-        assert!(SyncedMark::open(folder.path()).is_err());
+        assert!(SyncedMark::open(dir.path()).is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! Folder of snapshot files, with a reference to the current one.
+//! Directory of snapshot files, with a reference to the current one.
 
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
@@ -29,7 +29,7 @@ pub(crate) struct SnapshotStore {
 }
 
 impl SnapshotStore {
-    /// Opens the folder `dir` and creates it if it is missing. Reads no files yet.
+    /// Opens the directory `dir` and creates it if it is missing. Reads no files yet.
     pub(crate) fn open(
         engine: Arc<dyn Engine>,
         dir: PathBuf,
@@ -131,7 +131,7 @@ impl SnapshotStore {
         Ok(())
     }
 
-    /// Returns `file` if it is in this folder, else a copy in this folder.
+    /// Returns `file` if it is in this directory, else a copy in this directory.
     pub(crate) fn import_file(&self, file: &SnapshotFile) -> Result<SnapshotFile, SnapshotError> {
         if file.path().parent() == Some(self.dir.as_path()) {
             return Ok(file.clone());

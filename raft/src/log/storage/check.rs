@@ -1,4 +1,4 @@
-//! Checks of a data folder when it is opened.
+//! Checks of a data directory when it is opened.
 
 use std::path::Path;
 
@@ -31,7 +31,7 @@ pub(super) fn version(path: &Path, levels: Levels) -> Result<(), OpenError> {
     })
 }
 
-/// Checks that the folder has this format, and records the format of a new folder.
+/// Checks that the directory has this format, and records the format of a new directory.
 pub(super) fn format(engine: &dyn Engine) -> Result<(), OpenError> {
     if has_format(engine)? {
         return Ok(());
@@ -42,7 +42,7 @@ pub(super) fn format(engine: &dyn Engine) -> Result<(), OpenError> {
     Ok(engine.sync()?)
 }
 
-/// Returns true if the folder has this format, and false if it is new.
+/// Returns true if the directory has this format, and false if it is new.
 fn has_format(view: &dyn Read) -> Result<bool, OpenError> {
     let found = view.value(Table::Meta, meta::FORMAT)?;
     match found.map(|mut found| found.try_get_u32_le().unwrap_or(0)) {
@@ -55,7 +55,7 @@ fn has_format(view: &dyn Read) -> Result<bool, OpenError> {
     }
 }
 
-/// Checks that the folder does not belong to another cluster.
+/// Checks that the directory does not belong to another cluster.
 pub(super) fn cluster(engine: &dyn Engine, expected: Option<&str>) -> Result<(), OpenError> {
     let found = engine.value(Table::Meta, meta::CLUSTER_ID)?;
     match (found, expected) {
@@ -67,13 +67,13 @@ pub(super) fn cluster(engine: &dyn Engine, expected: Option<&str>) -> Result<(),
     }
 }
 
-/// Checks that the folder's feature level is in `levels`: otherwise its rows can have another
+/// Checks that the directory's feature level is in `levels`: otherwise its rows can have another
 /// meaning.
 pub(super) fn level(view: &dyn Read, levels: Levels) -> Result<(), OpenError> {
     Ok(levels.check(records::level_of(view)?)?)
 }
 
-/// Checks that the folder was not refused in an earlier start.
+/// Checks that the directory was not refused in an earlier start.
 pub(super) fn refusal(engine: &dyn Engine) -> Result<(), OpenError> {
     match engine.value(Table::Meta, meta::REFUSED)? {
         Some(reason) => Err(OpenError::Refused(String::from_utf8_lossy(&reason).into())),

@@ -21,10 +21,10 @@ pub(super) const FORMAT: u32 = 1;
 /// Error opening or using a replica's storage.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum OpenError {
-    /// The folder cannot be created.
+    /// The directory cannot be created.
     #[error("cannot use data folder {}", dir.display())]
-    Folder {
-        /// Path of the folder.
+    DataDir {
+        /// Path of the directory.
         dir: PathBuf,
         /// Cause.
         #[source]
@@ -33,21 +33,21 @@ pub(crate) enum OpenError {
     /// The database cannot be opened or read; another process may have it open.
     #[error("cannot open or read the database of the data folder")]
     Engine(#[from] EngineError),
-    /// A version with another database layout wrote the folder.
+    /// A version with another database layout wrote the directory.
     #[error("data folder has format {found}, this version reads format {}", FORMAT)]
     Format {
-        /// Format of the folder.
+        /// Format of the directory.
         found: u32,
     },
-    /// The folder belongs to another cluster.
+    /// The directory belongs to another cluster.
     #[error("data folder belongs to cluster {found}, not to cluster {expected}")]
     WrongCluster {
-        /// Cluster of the folder.
+        /// Cluster of the directory.
         found: String,
         /// Expected cluster.
         expected: String,
     },
-    /// An earlier start found that the folder must not be used, for this reason.
+    /// An earlier start found that the directory must not be used, for this reason.
     #[error("{0}")]
     Refused(String),
     /// A row is damaged.
@@ -80,7 +80,7 @@ pub(crate) enum OpenError {
     /// An interrupted snapshot install cannot be finished.
     #[error("cannot finish an interrupted snapshot install")]
     Install(#[from] InstallError),
-    /// The snapshot folder cannot be used.
+    /// The snapshot directory cannot be used.
     #[error("cannot use the snapshot folder")]
     Snapshots(#[from] SnapshotError),
     /// The applied state cannot be loaded.

@@ -1,4 +1,4 @@
-//! Power loss tests on RocksDB. The folder is copied while the database runs, the copy's
+//! Power loss tests on RocksDB. The directory is copied while the database runs, the copy's
 //! write-ahead log is truncated somewhere after its last completed sync, and a replica starts on
 //! the result.
 
@@ -78,7 +78,7 @@ async fn lose_power(steps: Vec<Step>, cut: f64, garbage: &[u8]) {
     let durable = durable.lock().clone();
     let copy = TempDir::new().unwrap();
     let database_copy = copy.path().join("db");
-    copy_folder(&database, &database_copy);
+    copy_dir(&database, &database_copy);
     fs::write(database_copy.join(MARK), &durable.mark).unwrap();
     cut_wal(&database_copy, durable.log_bytes, cut, garbage);
     check(copy.path(), &history).await;
@@ -210,7 +210,7 @@ async fn a_log_that_lost_what_was_synced_is_refused_and_stays_so() {
     for damage in [Damage::Cut, Damage::Flip] {
         let copy = TempDir::new().unwrap();
         let copied = copy.path().join("db");
-        copy_folder(&database, &copied);
+        copy_dir(&database, &copied);
         damage.apply(&wal(&copied), length - 40);
         for _ in 0..2 {
             let refused = RocksEngine::open(&copied)
@@ -263,7 +263,7 @@ fn cut_wal(database: &Path, durable: u64, cut: f64, garbage: &[u8]) {
     }
 }
 
-fn copy_folder(from: &Path, to: &Path) {
+fn copy_dir(from: &Path, to: &Path) {
     fs::create_dir(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();

@@ -101,7 +101,7 @@ async fn all_data_is_present_after_a_clean_close_and_reopen() {
 }
 
 #[test]
-fn a_folder_of_another_cluster_or_format_is_refused() {
+fn a_directory_of_another_cluster_or_format_is_refused() {
     let dir = TempDir::new().unwrap();
     let engine = Arc::new(SimEngine::default());
     let opened = open(engine.clone(), dir.path());
@@ -123,7 +123,7 @@ fn a_folder_of_another_cluster_or_format_is_refused() {
 }
 
 #[test]
-fn a_second_process_cannot_open_the_same_folder() {
+fn a_second_process_cannot_open_the_same_directory() {
     let dir = TempDir::new().unwrap();
     let config = StorageConfig::new(dir.path());
     let _first = Storage::open(&config, Arc::new(Counter::default())).unwrap();
@@ -190,7 +190,7 @@ async fn a_hole_before_an_installed_snapshots_end_is_purged() {
 }
 
 #[test]
-fn leftovers_of_interrupted_work_are_deleted_from_the_snapshot_folder() {
+fn leftovers_of_interrupted_work_are_deleted_from_the_snapshot_directory() {
     let dir = TempDir::new().unwrap();
     let snapshots = dir.path().join("snap");
     fs::create_dir_all(&snapshots).unwrap();

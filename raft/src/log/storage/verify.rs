@@ -67,12 +67,12 @@ mod tests {
     }
 
     /// Returns an open database with one row in a table file, and one in its write-ahead log.
-    fn filled(folder: &Path) -> RocksEngine {
-        let engine = RocksEngine::open(folder).unwrap();
+    fn filled(dir: &Path) -> RocksEngine {
+        let engine = RocksEngine::open(dir).unwrap();
         put(&engine, 1, (0..20_000).map(|_| rand::random()).collect());
         engine.close().unwrap();
         drop(engine);
-        let engine = RocksEngine::open(folder).unwrap();
+        let engine = RocksEngine::open(dir).unwrap();
         put(&engine, 2, vec![2; 1000]);
         engine.sync().unwrap();
         engine
@@ -82,8 +82,8 @@ mod tests {
         verify(engine, digests, &CancellationToken::new())
     }
 
-    fn file(folder: &Path, part: &str) -> PathBuf {
-        let paths = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    fn file(dir: &Path, part: &str) -> PathBuf {
+        let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
         let named = paths.filter(|path| path.file_name().unwrap().to_str().unwrap().contains(part));
         named.max().unwrap()
     }
@@ -100,10 +100,10 @@ mod tests {
         let empty = |path: &Path| fs::write(path, []).unwrap();
         for part in [".log", ".sst", "MANIFEST", "CURRENT"] {
             for (kind, damage) in [flip, delete, empty].into_iter().enumerate() {
-                let folder = TempDir::new().unwrap();
-                let engine = filled(folder.path());
+                let dir = TempDir::new().unwrap();
+                let engine = filled(dir.path());
                 check(&engine, &Digests::default()).unwrap();
-                damage(&file(folder.path(), part));
+                damage(&file(dir.path(), part));
                 let found = check(&engine, &Digests::default());
                 assert!(
                     found.as_ref().is_err_and(OpenError::is_damage),
@@ -115,8 +115,8 @@ mod tests {
 
     #[test]
     fn rows_that_differ_from_the_state_in_memory_are_found() {
-        let folder = TempDir::new().unwrap();
-        let engine = RocksEngine::open(folder.path()).unwrap();
+        let dir = TempDir::new().unwrap();
+        let engine = RocksEngine::open(dir.path()).unwrap();
         let digests = Digests::default();
         put(&engine, 1, vec![1]);
         let value = row_hash(Table::State, &1_u32.to_be_bytes(), &[1]);
@@ -128,8 +128,8 @@ mod tests {
 
     #[test]
     fn flushes_and_compactions_during_a_check_are_not_damage() {
-        let folder = TempDir::new().unwrap();
-        let engine = filled(folder.path());
+        let dir = TempDir::new().unwrap();
+        let engine = filled(dir.path());
         std::thread::scope(|scope| {
             let writer = scope.spawn(|| {
                 for key in 0..1500 {

@@ -27,7 +27,7 @@ use crate::membership::init::init_cluster;
 use crate::membership::join::RequestError;
 use crate::membership::join::join;
 use crate::replication::network::connect;
-use crate::trust::identity::Folder;
+use crate::trust::identity::DataDir;
 use crate::trust::tls::{PeerName, TlsError, uncertified_client, uncertified_server};
 use crate::{InitError, JoinError, JoinToken, ReplicaConfig};
 use hydrascale_admin::SECRET_BYTES;
@@ -45,7 +45,7 @@ pub(crate) async fn bootstrap(
     let bootstrap =
         config.bootstrap.as_ref().ok_or_else(|| invalid("cluster.bootstrap_expect", "not set"))?;
     // Before other replicas learn that this one is ready to be part of a cluster.
-    Folder::new(&config.data_dir).claim()?;
+    DataDir::new(&config.data_dir).claim()?;
     let certificates = |error: TlsError| InitError::Certificates(error.into());
     let server = uncertified_server(OffsetDateTime::now_utc()).map_err(certificates)?;
     let client = uncertified_client().map_err(certificates)?;

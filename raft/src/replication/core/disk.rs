@@ -36,7 +36,7 @@ impl Disk {
     fn note_space(&self, space: FreeSpace) {
         let before = self.space.lock().replace(space);
         if space.is_scarce() && !before.is_some_and(FreeSpace::is_scarce) {
-            tracing::warn!(%space, "little free space on the disk of the data folder");
+            tracing::warn!(%space, "little free space on the disk of the data directory");
         }
     }
 
@@ -52,7 +52,7 @@ impl Disk {
     }
 }
 
-/// Monitors the disk of the data folder until the replica stops.
+/// Monitors the disk of the data directory until the replica stops.
 pub(crate) async fn watch_disk(core: Arc<Core>) {
     let mut ticks = ticks(INTERVAL);
     loop {

@@ -84,7 +84,7 @@ impl Core {
         let starts = Arc::clone(&self.starts);
         if let Ok(Err(error)) = blocking::run(move || starts.refuse(&reason)).await {
             let error = chain(&error);
-            tracing::error!(error, "cannot store the refusal of the data folder");
+            tracing::error!(error, "cannot store the refusal of the data directory");
         }
     }
 }

@@ -18,7 +18,7 @@ pub(crate) struct Envelope {
     pub(crate) from: u64,
     /// Receiving replica.
     pub(crate) to: u64,
-    /// Progress of the sender's data folder.
+    /// Progress of the sender's data directory.
     pub(crate) progress: Progress,
     /// Furthest progress that the sender has seen of the receiver.
     pub(crate) seen: Option<Progress>,
@@ -126,7 +126,7 @@ pub(crate) enum Refusal {
     },
     /// The sender's start has not checked the progress that the receiver has seen of its replica.
     OtherStart,
-    /// The data folder of the receiver went back in time.
+    /// The data directory of the receiver went back in time.
     WentBack,
     /// The cluster removed the sender.
     Removed {
@@ -148,7 +148,7 @@ impl Refusal {
         code_of(status) == Some(CODE_REMOVED)
     }
 
-    /// Returns true if the status means that the data folder of the callee went back in time.
+    /// Returns true if the status means that the data directory of the callee went back in time.
     pub(crate) fn is_went_back(status: &Status) -> bool {
         code_of(status) == Some(CODE_WENT_BACK)
     }

@@ -1,10 +1,10 @@
-//! Checks in every message that neither its sender nor its receiver has a data folder that went back
-//! in time ([`Starts`]).
+//! Checks in every message that neither its sender nor its receiver has a data directory that went
+//! back in time ([`Starts`]).
 //!
 //! Each message contains the progress of its sender, and the progress that the sender has seen of
-//! the receiver. The receiver checks the latter against the history of its folder. A new start of a
-//! replica is accepted once it has passed that check: if it responds to a request, or if its request
-//! repeats the progress that it has checked.
+//! the receiver. The receiver checks the latter against the history of its directory. A new start
+//! of a replica is accepted once it has passed that check: if it responds to a request, or if its
+//! request repeats the progress that it has checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -34,7 +34,8 @@ struct Inner {
 }
 
 impl Incarnations {
-    /// Creates the checks of the replica `own`, which reports to `fatal` if its folder went back.
+    /// Creates the checks of the replica `own`, which reports to `fatal` if its directory went
+    /// back.
     pub(crate) fn new(own: u64, starts: Arc<Starts>, fatal: FatalSlot) -> Self {
         Self(Arc::new(Inner {
             own,
@@ -62,7 +63,7 @@ impl Incarnations {
     }
 
     /// Checks the progress that `witness` has seen of this replica. Returns false if this replica's
-    /// folder went back in time, according to this witness or an earlier one.
+    /// directory went back in time, according to this witness or an earlier one.
     pub(crate) fn check_own(&self, witness: u64, seen: Option<Progress>) -> bool {
         match seen {
             Some(seen) if !self.0.starts.has_reached(seen) => self.refuse_own(),
@@ -72,13 +73,14 @@ impl Incarnations {
         !self.went_back()
     }
 
-    /// Returns true if this replica's folder went back in time: it must not acknowledge anything.
+    /// Returns true if this replica's directory went back in time: it must not acknowledge
+    /// anything.
     pub(crate) fn went_back(&self) -> bool {
         self.0.went_back.load(Ordering::SeqCst)
     }
 
-    /// Stores that this replica's folder went back in time, and stops the replica. Blocks for one
-    /// sync of the disk, so that no restart can come before the record.
+    /// Stores that this replica's directory went back in time, and stops the replica. Blocks for
+    /// one sync of the disk, so that no restart can come before the record.
     pub(crate) fn refuse_own(&self) {
         if self.0.went_back.swap(true, Ordering::SeqCst) {
             return;
@@ -87,7 +89,7 @@ impl Incarnations {
         let fatal = Fatal::WentBack { replica };
         if let Err(error) = self.0.starts.refuse(&fatal.to_string()) {
             let error = chain(&error);
-            tracing::error!(error, "cannot store the refusal of the data folder");
+            tracing::error!(error, "cannot store the refusal of the data directory");
         }
         self.0.fatal.report(fatal);
     }
@@ -98,7 +100,7 @@ impl Incarnations {
         let continues = |known| checked == Some(known);
         let is_accepted = self.0.starts.observe(from, progress, continues);
         match progress.incarnation {
-            // A request of `cluster recover` says nothing about the folder.
+            // A request of `cluster recover` says nothing about the directory.
             0 => is_accepted,
             _ => self.note(from, is_accepted),
         }

@@ -248,7 +248,7 @@ impl ConnectionPool {
     ///
     /// # Errors
     /// The response does not name its start, it is not the latest, or it shows that this replica's
-    /// folder went back in time.
+    /// directory went back in time.
     pub(crate) fn start_of<R>(
         &self,
         target: u64,
@@ -267,7 +267,7 @@ impl ConnectionPool {
     /// Records a response of `target` with its progress.
     ///
     /// # Errors
-    /// A later start has been seen, or this replica's folder went back in time.
+    /// A later start has been seen, or this replica's directory went back in time.
     pub(crate) fn observe_start(&self, target: u64, start: Progress) -> Result<(), CallError> {
         let reason = if self.0.incarnations.went_back() {
             Refusal::WentBack.to_string()

@@ -1,7 +1,7 @@
 //! Files of a damaged replica: the stored refusal to start, and the identity that replaces its own.
 //!
-//! The next identity is prepared in a sub-folder. Once that has an `identity.json`, the old identity
-//! is never used again, and each start continues the exchange until it is complete.
+//! The next identity is prepared in a subdirectory. Once that has an `identity.json`, the old
+//! identity is never used again, and each start continues the exchange until it is complete.
 
 use std::path::PathBuf;
 use std::{fs, io};
@@ -9,13 +9,13 @@ use std::{fs, io};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    DAMAGE, DATABASE_FOLDER, Folder, IDENTITY, Identity, IdentityError, JOINING, REJOINING,
-    SET_ASIDE, SNAPSHOT_FOLDER, TLS, json,
+    DAMAGE, DATABASE_DIR, DataDir, IDENTITY, Identity, IdentityError, JOINING, REJOINING,
+    SET_ASIDE, SNAPSHOT_DIR, TLS, json,
 };
 use crate::trust::files::{create_private, remove, write_durably};
 use crate::trust::tls::{Credentials, PeerName, ReplicaKey};
 
-/// Content of [`DAMAGE`]. It does not apply to a later identity of the folder.
+/// Content of [`DAMAGE`]. It does not apply to a later identity of the directory.
 #[derive(Serialize, Deserialize)]
 struct Damage {
     cluster_id: String,
@@ -31,7 +31,7 @@ impl Identity {
     }
 }
 
-impl Folder {
+impl DataDir {
     /// Records durably that the store of `identity` is damaged.
     pub(crate) fn note_damage(&self, identity: &Identity, reason: String) -> io::Result<()> {
         let damage = Damage {
@@ -79,7 +79,7 @@ impl Folder {
         self.mark_store(identity)
     }
 
-    /// Returns the folder in which the next identity is prepared.
+    /// Returns the directory in which the next identity is prepared.
     pub(crate) fn next(&self) -> Self {
         Self::new(self.path.join(REJOINING))
     }
@@ -89,7 +89,7 @@ impl Folder {
         let next = self.next();
         let prepare = || {
             // The exchange moves a part away only if the next identity has one too.
-            let parts = [TLS, DATABASE_FOLDER, SNAPSHOT_FOLDER].map(|name| next.path.join(name));
+            let parts = [TLS, DATABASE_DIR, SNAPSHOT_DIR].map(|name| next.path.join(name));
             let created = parts.iter().try_for_each(|part| create_private(part));
             created
                 .and_then(|()| self.sync())
@@ -110,8 +110,8 @@ impl Folder {
         }
     }
 
-    /// Returns the next identity if it is complete, unless an operator has given the folder a newer
-    /// one meanwhile.
+    /// Returns the next identity if it is complete, unless an operator has given the directory a
+    /// newer one meanwhile.
     pub(crate) fn next_identity(&self) -> Option<Identity> {
         let next = self.next().identity().ok()??;
         let is_newer = |own: Identity| {
@@ -122,7 +122,8 @@ impl Folder {
         (!is_outdated).then_some(next)
     }
 
-    /// Sets the identity and the store aside, if the next identity is complete. Returns their folder.
+    /// Sets the identity and the store aside, if the next identity is complete. Returns their
+    /// directory.
     pub(crate) fn adopt_next(&self) -> io::Result<Option<PathBuf>> {
         if self.next_identity().is_none() {
             if self.next().has_identity() {

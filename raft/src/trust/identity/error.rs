@@ -1,11 +1,11 @@
-//! Errors of creating and reading a data folder's identity.
+//! Errors of creating and reading a data directory's identity.
 
 use std::io;
 use std::path::PathBuf;
 
 use crate::{Cause, ReplicaId};
 
-/// Error reading a folder's identity.
+/// Error reading a directory's identity.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum IdentityError {
     /// A file cannot be read or written.
@@ -50,42 +50,42 @@ impl IdentityError {
     }
 }
 
-/// Error of initialising a data folder.
+/// Error of initialising a data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum InitError {
-    /// The data folder already belongs to a replica.
+    /// The data directory already belongs to a replica.
     #[error(
-        "data folder {} already belongs to replica {replica} of cluster {cluster_id}; choose an \
-         empty folder",
+        "data directory {} already belongs to replica {replica} of cluster {cluster_id}; choose an \
+         empty directory",
         path.display()
     )]
     InUse {
-        /// Path of the folder.
+        /// Path of the directory.
         path: PathBuf,
-        /// UUID of the cluster that the folder belongs to.
+        /// UUID of the cluster that the directory belongs to.
         cluster_id: String,
-        /// Replica that the folder belongs to.
+        /// Replica that the directory belongs to.
         replica: ReplicaId,
     },
-    /// The data folder contains files of something else.
+    /// The data directory contains files of something else.
     #[error(
-        "data folder {} is not empty: it contains {found}; choose an empty folder",
+        "data directory {} is not empty: it contains {found}; choose an empty directory",
         path.display()
     )]
     NotEmpty {
-        /// Path of the folder.
+        /// Path of the directory.
         path: PathBuf,
         /// Name of one file found in it.
         found: String,
     },
-    /// A restore into the data folder was interrupted or is still running.
+    /// A restore into the data directory was interrupted or is still running.
     #[error(
-        "data folder {} is incomplete: a `backup restore` was interrupted or is still running; run \
-         `backup restore` again to start over, or delete the folder",
+        "data directory {} is incomplete: a `backup restore` was interrupted or is still running; \
+         run `backup restore` again to start over, or delete the directory",
         path.display()
     )]
     HalfRestored {
-        /// Path of the folder.
+        /// Path of the directory.
         path: PathBuf,
     },
     /// A value of the configuration is invalid.
@@ -96,10 +96,10 @@ pub enum InitError {
         /// Reason and valid values.
         reason: String,
     },
-    /// The folder cannot be written.
-    #[error("cannot prepare data folder {}", path.display())]
-    Folder {
-        /// Path of the folder.
+    /// The directory cannot be written.
+    #[error("cannot prepare data directory {}", path.display())]
+    DataDir {
+        /// Path of the directory.
         path: PathBuf,
         /// Cause.
         #[source]

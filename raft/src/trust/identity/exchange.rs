@@ -1,41 +1,43 @@
-//! Replacement of a folder's identity and store with the identity and store of another folder.
+//! Replacement of a directory's identity and store with the identity and store of another
+//! directory.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::{DATABASE_FOLDER, Folder, IDENTITY, SNAPSHOT_FOLDER, TLS};
+use super::{DATABASE_DIR, DataDir, IDENTITY, SNAPSHOT_DIR, TLS};
 use crate::trust::files;
 
-/// Files and folders of one replica; the identity comes first.
-const PARTS: [&str; 4] = [IDENTITY, TLS, SNAPSHOT_FOLDER, DATABASE_FOLDER];
+/// Files and directories of one replica; the identity comes first.
+const PARTS: [&str; 4] = [IDENTITY, TLS, SNAPSHOT_DIR, DATABASE_DIR];
 
-/// File in the new folder that contains the name of the folder to which the old store is moved.
+/// File in the new directory that contains the name of the directory to which the old store is
+/// moved.
 const KEPT_AS: &str = "kept-as";
 
-impl Folder {
-    /// Creates the folder, accessible by its owner only.
+impl DataDir {
+    /// Creates the directory, accessible by its owner only.
     ///
     /// # Errors
-    /// The folder cannot be created.
+    /// The directory cannot be created.
     pub(crate) fn create(&self) -> io::Result<()> {
         files::create_private(&self.path)
     }
 
-    /// Records durably the name of the folder to which the old store is moved by
+    /// Records durably the name of the directory to which the old store is moved by
     /// [`Self::exchange`].
     ///
     /// # Errors
-    /// The folder cannot be written.
+    /// The directory cannot be written.
     pub(crate) fn keep_as(&self, name: &str) -> io::Result<()> {
         files::write_durably(&self.path.join(KEPT_AS), name.as_bytes())
     }
 
-    /// Returns the folder below `beside` that [`Self::keep_as`] recorded for the old store.
+    /// Returns the directory below `beside` that [`Self::keep_as`] recorded for the old store.
     ///
     /// # Errors
-    /// No name was recorded, or it is not a valid folder name.
+    /// No name was recorded, or it is not a valid directory name.
     pub(crate) fn kept_as(&self, beside: &Self) -> io::Result<PathBuf> {
         let note = self.path.join(KEPT_AS);
         let contents = fs::read_to_string(&note)?;
@@ -52,14 +54,14 @@ impl Folder {
         Ok(beside.path.join(name))
     }
 
-    /// Moves the identity away, as the first step of [`Self::exchange`]. Afterwards the folder
+    /// Moves the identity away, as the first step of [`Self::exchange`]. Afterwards the directory
     /// belongs to no replica. A running process can still own it before, so the caller must lock
     /// it.
     ///
     /// # Errors
-    /// A file or folder cannot be moved.
+    /// A file or directory cannot be moved.
     pub(crate) fn move_identity(&self, new: &Self, kept: &Path) -> io::Result<()> {
-        // Remove the mark of a restore first: another restore could otherwise empty the folder
+        // Remove the mark of a restore first: another restore could otherwise empty the directory
         // while it has no identity.
         self.remove_restore_mark()?;
         files::create_private(kept)?;
@@ -67,13 +69,13 @@ impl Folder {
         self.move_away(new, kept, IDENTITY)
     }
 
-    /// Moves the identity and store of this folder to the folder `kept`, and the identity and store
-    /// of `new` to this folder; all three are on one file system. The identity is moved away first
-    /// and moved in last, so that the folder has no identity in between. A repeated call completes
-    /// an interrupted exchange.
+    /// Moves the identity and store of this directory to the directory `kept`, and the identity and
+    /// store of `new` to this directory; all three are on one file system. The identity is moved
+    /// away first and moved in last, so that the directory has no identity in between. A repeated
+    /// call completes an interrupted exchange.
     ///
     /// # Errors
-    /// A file or folder cannot be moved.
+    /// A file or directory cannot be moved.
     pub(crate) fn exchange(&self, new: &Self, kept: &Path) -> io::Result<()> {
         self.move_identity(new, kept)?;
         for part in PARTS {
@@ -91,7 +93,7 @@ impl Folder {
 
     fn move_away(&self, new: &Self, kept: &Path, part: &str) -> io::Result<()> {
         let old = self.path.join(part);
-        // If `new` no longer contains the part, the part in this folder is already the new one.
+        // If `new` no longer contains the part, the part in this directory is already the new one.
         if new.path.join(part).exists() && old.exists() {
             fs::rename(&old, kept.join(part))?;
             File::open(kept)?.sync_all()?;

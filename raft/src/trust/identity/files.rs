@@ -1,4 +1,4 @@
-//! Reads small files of the data folder, and encodes PEM.
+//! Reads small files of the data directory, and encodes PEM.
 
 use std::path::Path;
 use std::{fs, io};

@@ -1,29 +1,29 @@
-//! Mark of a folder into which a backup is being restored. An unfinished folder belongs to no
+//! Mark of a directory into which a backup is being restored. An unfinished directory belongs to no
 //! replica, and only the next restore removes what an interrupted one leaves. Other commands refuse
-//! the folder: an operator who restores a backup must not get an empty cluster.
+//! the directory: an operator who restores a backup must not get an empty cluster.
 
 use std::fs::{self, File};
 use std::io;
 use std::path::PathBuf;
 
-use super::{DATABASE_FOLDER, Folder, IDENTITY, SNAPSHOT_FOLDER, TLS};
+use super::{DATABASE_DIR, DataDir, IDENTITY, SNAPSHOT_DIR, TLS};
 use crate::trust::files;
 
-/// File that is present, and locked, during a restore into the folder.
+/// File that is present, and locked, during a restore into the directory.
 const RESTORE_MARK: &str = "filling";
 
-/// Folder into which only this process restores.
+/// Directory into which only this process restores.
 pub(crate) struct RestoreMark {
     path: PathBuf,
     /// Open file whose lock excludes other processes.
     _mark: File,
 }
 
-impl Folder {
-    /// Marks an empty folder as being restored.
+impl DataDir {
+    /// Marks an empty directory as being restored.
     ///
     /// # Errors
-    /// The folder cannot be written, or another process restores into it.
+    /// The directory cannot be written, or another process restores into it.
     pub(crate) fn begin_restore(&self) -> io::Result<RestoreMark> {
         let mark = File::create(self.path.join(RESTORE_MARK))?;
         lock(&mark)?;
@@ -32,7 +32,7 @@ impl Folder {
         Ok(RestoreMark { path: self.path.clone(), _mark: mark })
     }
 
-    /// Returns true if a restore into the folder is running or was interrupted.
+    /// Returns true if a restore into the directory is running or was interrupted.
     pub(crate) fn is_half_restored(&self) -> bool {
         self.path.join(RESTORE_MARK).exists()
     }
@@ -70,11 +70,12 @@ impl RestoreMark {
     /// Removes all restored files.
     ///
     /// # Errors
-    /// A file or folder cannot be removed.
+    /// A file or directory cannot be removed.
     pub(crate) fn discard(self) -> io::Result<()> {
-        // The identity goes first, because a folder with an identity counts as a complete replica.
+        // The identity goes first, because a directory with an identity counts as a complete
+        // replica.
         files::remove(&self.path.join(IDENTITY))?;
-        for name in [DATABASE_FOLDER, SNAPSHOT_FOLDER, TLS] {
+        for name in [DATABASE_DIR, SNAPSHOT_DIR, TLS] {
             match fs::remove_dir_all(self.path.join(name)) {
                 Ok(()) => {}
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -87,7 +88,7 @@ impl RestoreMark {
 
 fn lock(mark: &File) -> io::Result<()> {
     mark.try_lock().map_err(|_| {
-        let reason = "another process is restoring into this folder";
+        let reason = "another process is restoring into this directory";
         io::Error::new(io::ErrorKind::ResourceBusy, reason)
     })
 }

@@ -1,4 +1,4 @@
-//! Tests of data folders with and without an identity.
+//! Tests of data directories with and without an identity.
 
 use std::os::unix::fs::PermissionsExt;
 
@@ -9,60 +9,60 @@ use super::*;
 use crate::trust::tls::{PeerName, Tls};
 
 #[test]
-fn a_folder_with_an_identity_cannot_be_claimed_again() {
+fn a_directory_with_an_identity_cannot_be_claimed_again() {
     let temp = tempfile::tempdir().unwrap();
-    let folder = settled(temp.path());
-    assert_eq!(folder.identity().unwrap().unwrap().replica_id, 1);
-    assert!(folder.credentials().is_ok());
-    assert!(matches!(folder.claim(), Err(InitError::InUse { replica: ReplicaId(1), .. })));
+    let dir = settled(temp.path());
+    assert_eq!(dir.identity().unwrap().unwrap().replica_id, 1);
+    assert!(dir.credentials().is_ok());
+    assert!(matches!(dir.claim(), Err(InitError::InUse { replica: ReplicaId(1), .. })));
 }
 
 #[test]
 fn the_authoritys_key_is_there_until_the_cluster_has_it() {
     let temp = tempfile::tempdir().unwrap();
-    let folder = settled(temp.path());
-    let identity = folder.identity().unwrap().unwrap();
-    let bootstrap = folder.bootstrap(&identity).unwrap().unwrap();
+    let dir = settled(temp.path());
+    let identity = dir.identity().unwrap().unwrap();
+    let bootstrap = dir.bootstrap(&identity).unwrap().unwrap();
     let certificate = CertificateDer::from(bootstrap.ca_certificate.to_vec());
     assert!(
         Authority::load(certificate, Zeroizing::new(bootstrap.ca_private_key.to_vec())).is_ok()
     );
-    folder.forget_bootstrap().unwrap();
-    assert_eq!(folder.bootstrap(&identity).unwrap(), None);
+    dir.forget_bootstrap().unwrap();
+    assert_eq!(dir.bootstrap(&identity).unwrap(), None);
 }
 
 #[test]
-fn a_folder_with_foreign_files_is_refused_and_an_interrupted_start_is_not() {
+fn a_directory_with_foreign_files_is_refused_and_an_interrupted_start_is_not() {
     let temp = tempfile::tempdir().unwrap();
-    let folder = Folder::new(temp.path().join("new"));
-    folder.claim().unwrap();
-    folder.joining_key("t").unwrap();
-    folder.claim().unwrap();
-    std::fs::write(folder.path().join("notes.txt"), "mine").unwrap();
-    assert!(matches!(folder.claim(), Err(InitError::NotEmpty { .. })));
+    let dir = DataDir::new(temp.path().join("new"));
+    dir.claim().unwrap();
+    dir.joining_key("t").unwrap();
+    dir.claim().unwrap();
+    std::fs::write(dir.path().join("notes.txt"), "mine").unwrap();
+    assert!(matches!(dir.claim(), Err(InitError::NotEmpty { .. })));
 }
 
 #[test]
 fn a_repeated_join_uses_the_same_key_even_with_another_token() {
     let temp = tempfile::tempdir().unwrap();
-    let folder = Folder::new(temp.path());
-    folder.claim().unwrap();
-    let first = folder.joining_key("t").unwrap().public_key();
-    assert_eq!(folder.joining_key("t").unwrap().public_key(), first);
-    assert_eq!(folder.joining_key("u").unwrap().public_key(), first);
+    let dir = DataDir::new(temp.path());
+    dir.claim().unwrap();
+    let first = dir.joining_key("t").unwrap().public_key();
+    assert_eq!(dir.joining_key("t").unwrap().public_key(), first);
+    assert_eq!(dir.joining_key("u").unwrap().public_key(), first);
 }
 
 #[test]
 fn a_join_removes_all_files_of_an_interrupted_init() {
     let temp = tempfile::tempdir().unwrap();
-    let folder = Folder::new(temp.path());
+    let dir = DataDir::new(temp.path());
     let ca_key = temp.path().join(CA_KEY);
-    folder.claim().unwrap();
+    dir.claim().unwrap();
     // Before the first attempt to join, and between two with the same token.
     for _ in 0..2 {
         std::fs::write(&ca_key, "left behind").unwrap();
-        folder.claim().unwrap();
-        folder.joining_key("t").unwrap();
+        dir.claim().unwrap();
+        dir.joining_key("t").unwrap();
         assert!(!ca_key.exists());
     }
 }
@@ -70,16 +70,16 @@ fn a_join_removes_all_files_of_an_interrupted_init() {
 #[test]
 fn only_the_first_replica_begins_a_cluster() {
     let temp = tempfile::tempdir().unwrap();
-    let folder = settled(temp.path());
-    let first = folder.identity().unwrap().unwrap();
+    let dir = settled(temp.path());
+    let first = dir.identity().unwrap().unwrap();
     let joined = Identity { replica_id: 7, ..first.clone() };
-    assert!(folder.bootstrap(&first).unwrap().is_some());
-    assert_eq!(folder.bootstrap(&joined).unwrap(), None);
+    assert!(dir.bootstrap(&first).unwrap().is_some());
+    assert_eq!(dir.bootstrap(&joined).unwrap(), None);
 }
 
-fn settled(path: &Path) -> Folder {
-    let folder = Folder::new(path);
-    folder.claim().unwrap();
+fn settled(path: &Path) -> DataDir {
+    let dir = DataDir::new(path);
+    dir.claim().unwrap();
     let now = OffsetDateTime::now_utc();
     let authority = Authority::create("c", now).unwrap();
     let key = ReplicaKey::create().unwrap();
@@ -93,19 +93,19 @@ fn settled(path: &Path) -> Folder {
         removed: false,
         expect: 0,
     };
-    folder.settle_first(&identity, &authority, &key, &certificate).unwrap();
-    folder
+    dir.settle_first(&identity, &authority, &key, &certificate).unwrap();
+    dir
 }
 
 #[test]
 fn renewed_credentials_take_the_place_of_all_parts_of_the_old_ones() {
     let temp = tempfile::tempdir().unwrap();
-    let folder = settled(temp.path());
+    let dir = settled(temp.path());
     let now = OffsetDateTime::now_utc();
     let authority = Authority::create("c", now).unwrap();
     let key = ReplicaKey::create().unwrap();
     let name = PeerName::new("c", 1);
-    let old = folder.credentials().unwrap();
+    let old = dir.credentials().unwrap();
     let renewed = Credentials {
         certificate: authority.sign(&name, &key.public_key(), now).unwrap(),
         authority: authority.certificate().clone(),
@@ -114,8 +114,8 @@ fn renewed_credentials_take_the_place_of_all_parts_of_the_old_ones() {
         renewed_at: 7,
         as_of: 9,
     };
-    folder.renew(&renewed).unwrap();
-    let read = folder.credentials().unwrap();
+    dir.renew(&renewed).unwrap();
+    let read = dir.credentials().unwrap();
     assert_eq!(read.certificate, renewed.certificate);
     assert_eq!(read.trusted().count(), 2);
     assert_eq!(read.key.public_key(), renewed.key.public_key());
@@ -130,15 +130,16 @@ fn renewed_credentials_take_the_place_of_all_parts_of_the_old_ones() {
 }
 
 #[test]
-fn a_folder_that_could_not_be_filled_has_no_identity_left() {
+fn a_directory_that_could_not_be_filled_has_no_identity_left() {
     let temp = tempfile::tempdir().unwrap();
-    let folder = settled(temp.path());
-    let unfinished = folder.begin_restore().unwrap();
-    // A file in place of the database folder makes the removal fail; the identity is removed first.
-    std::fs::write(temp.path().join("db"), "no folder").unwrap();
+    let dir = settled(temp.path());
+    let unfinished = dir.begin_restore().unwrap();
+    // A file in place of the database directory makes the removal fail; the identity is removed
+    // first.
+    std::fs::write(temp.path().join("db"), "no directory").unwrap();
     unfinished.discard().unwrap_err();
-    assert_eq!(folder.identity().unwrap(), None);
+    assert_eq!(dir.identity().unwrap(), None);
     std::fs::remove_file(temp.path().join("db")).unwrap();
-    assert!(matches!(folder.claim(), Err(InitError::HalfRestored { .. })));
-    folder.claim_for_restore().unwrap();
+    assert!(matches!(dir.claim(), Err(InitError::HalfRestored { .. })));
+    dir.claim_for_restore().unwrap();
 }

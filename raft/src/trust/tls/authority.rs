@@ -90,7 +90,7 @@ impl Authority {
     }
 }
 
-/// Key pair of a replica. The private key never leaves the data folder.
+/// Key pair of a replica. The private key never leaves the data directory.
 pub(crate) struct ReplicaKey(KeyPair);
 
 impl ReplicaKey {

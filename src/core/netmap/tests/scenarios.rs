@@ -1,4 +1,4 @@
-//! Scripts with the messages that clients get: `testdata/*.txt` next to this folder.
+//! Scripts with the messages that clients get: `testdata/*.txt` next to this directory.
 //!
 //! Lines that start with `>` are commands, the other lines are their output. After an intended
 //! change of the output, `UPDATE_GOLDENS=1 cargo test -p hydrascale-netmap tests::scenarios`
@@ -145,8 +145,8 @@ fn replay(script: &str) -> String {
 }
 
 fn check(name: &str) {
-    let folder: PathBuf = [env!("CARGO_MANIFEST_DIR"), "testdata"].iter().collect();
-    check_file(&folder.join(name));
+    let dir: PathBuf = [env!("CARGO_MANIFEST_DIR"), "testdata"].iter().collect();
+    check_file(&dir.join(name));
 }
 
 fn check_file(path: &Path) {

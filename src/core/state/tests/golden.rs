@@ -70,8 +70,8 @@ const LOGS: [(&str, Scenario); 22] = [
 ];
 
 fn fixture(name: &str) -> PathBuf {
-    let folder = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("testdata");
-    folder.join(name)
+    let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("testdata");
+    dir.join(name)
 }
 
 /// Formats `<index> <milliseconds> <hash of the state after it> <command in hex>`.

@@ -396,9 +396,9 @@ async fn read_to_end(io: &mut (impl AsyncReadExt + Unpin)) -> String {
 
 #[tokio::test]
 async fn a_relay_reads_its_certificate_again_on_request() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let source = CertificateSource::SelfSigned {
-        path: folder.path().join("relay-cert.pem"),
+        path: dir.path().join("relay-cert.pem"),
         names: vec!["127.0.0.1".to_owned()],
     };
     // A certificate from 1970 has expired.

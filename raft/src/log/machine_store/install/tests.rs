@@ -181,7 +181,7 @@ impl Snapshot {
     }
 }
 
-/// Copies the snapshot folder. Opening deletes files, so each start needs its own copy.
+/// Copies the snapshot directory. Opening deletes files, so each start needs its own copy.
 fn copy_snapshots(dir: &TempDir) -> TempDir {
     let copy = TempDir::new().unwrap();
     fs::create_dir(copy.path().join("snap")).unwrap();

@@ -63,9 +63,9 @@ fn rotate_op(next_key: Vec<u8>, newest_join: u64) -> Admin {
 
 #[test]
 fn the_next_authoritys_key_is_refused_under_a_seal_that_was_changed_meanwhile() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let keys = |name: &str| {
-        let path = folder.path().join(name);
+        let path = dir.path().join(name);
         SealingKeys::add_to_file(&path).unwrap();
         SealingKeys::read(&path).unwrap()
     };

@@ -73,7 +73,7 @@ impl JoinService {
         read.map_err(|error| Denied::Unavailable(format!("the others have no quorum: {error}")))?;
         let authority = self.check_request(&join)?;
         let replica_id = match certified {
-            // The sender has a copy of the folder of a replica that runs.
+            // The sender has a copy of the directory of a replica that runs.
             Some(id)
                 if !request.running && (id == self.core.id() || self.core.answers(id).await) =>
             {

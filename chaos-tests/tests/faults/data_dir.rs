@@ -1,7 +1,7 @@
-//! A data folder that went back in time, as after the restore of a volume snapshot.
+//! A data directory that went back in time, as after the restore of a volume snapshot.
 //!
-//! An API key is deleted while [`R2`] is stopped. [`R3`] then returns with a copy of its folder from
-//! before the deletion, so that [`R1`] is the only replica that knows of it.
+//! An API key is deleted while [`R2`] is stopped. [`R3`] then returns with a copy of its directory
+//! from before the deletion, so that [`R1`] is the only replica that knows of it.
 
 use std::time::Duration;
 
@@ -56,12 +56,12 @@ pub(crate) async fn old_copy(context: Context) -> Result<()> {
     key.wait_refused(&cluster, R3).await
 }
 
-/// Leaves only [`R1`] running, and the old folder on [`R3`]. Returns the deleted key.
+/// Leaves only [`R1`] running, and the old directory on [`R3`]. Returns the deleted key.
 async fn lose_deletion(cluster: &mut Cluster) -> Result<ApiKey> {
     let key = ApiKey::create(cluster, R1, "90d").await?;
     key.wait_accepted(cluster, R2).await?;
     key.wait_accepted(cluster, R3).await?;
-    let copy = cluster.copy_folder(R3, CopyOf::Running).await?;
+    let copy = cluster.copy_dir(R3, CopyOf::Running).await?;
     cluster.terminate(R2).await?;
     cluster.retry_command(R1, &["apikeys", "delete", "-i", &key.id]).await?;
     key.wait_refused(cluster, R3).await?;
@@ -77,7 +77,7 @@ async fn try_start(cluster: &mut Cluster, index: usize) -> Result<Option<Exit>> 
 }
 
 async fn check_refused(exit: Option<Exit>) -> Result<()> {
-    let exit = exit.context("the replica keeps running with its old folder")?;
+    let exit = exit.context("the replica keeps running with its old directory")?;
     exit.check(Exit::NEEDS_OPERATOR, &[WENT_BACK, "cluster replace"]).await
 }
 

@@ -1,7 +1,7 @@
-//! Data folder of a replica whose configuration does not name one, such as a configuration of
+//! Data directory of a replica whose configuration does not name one, such as a configuration of
 //! headscale.
 //!
-//! Containers for headscale mount the folder of its database and no other one, so a new replica
+//! Containers for headscale mount the directory of its database and no other one, so a new replica
 //! keeps its state there.
 
 use std::path::{Path, PathBuf};
@@ -9,15 +9,15 @@ use std::path::{Path, PathBuf};
 use super::reader::Reader;
 
 const KEY: &str = "cluster.data_dir";
-/// Default of `cluster.data_dir` if there is no folder of headscale.
+/// Default of `cluster.data_dir` if there is no directory of headscale.
 const DEFAULT: &str = "/var/lib/hydrascale";
-/// Name of the data folder in headscale's folder: the data folder contains no files of other
-/// programs.
+/// Name of the data directory in headscale's directory: the data directory contains no files of
+/// other programs.
 const NAME: &str = "hydrascale";
 
-/// Content of a folder that may be the data folder.
+/// Content of a directory that may be the data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FolderContent {
+pub enum DirContent {
     /// No replica.
     Nothing,
     /// Data of a replica.
@@ -26,8 +26,8 @@ pub enum FolderContent {
     Unreadable,
 }
 
-/// Reads `cluster.data_dir`. Without it, a folder that contains a replica is used: the default one,
-/// or the one beside `headscale_file`. `explicit` is true if there is a `cluster:` block.
+/// Reads `cluster.data_dir`. Without it, a directory that contains a replica is used: the default
+/// one, or the one beside `headscale_file`. `explicit` is true if there is a `cluster:` block.
 pub(super) fn read(
     reader: &mut Reader<'_>,
     headscale_file: Option<&Path>,
@@ -37,11 +37,11 @@ pub(super) fn read(
         return path;
     }
     let default = Path::new(DEFAULT);
-    let Some(folder) = headscale_file.and_then(Path::parent) else {
+    let Some(dir) = headscale_file.and_then(Path::parent) else {
         return default.to_owned();
     };
-    let beside = folder.join(NAME);
-    // The systemd unit makes all other folders read-only.
+    let beside = dir.join(NAME);
+    // The systemd unit makes all other directories read-only.
     let is_unit = reader.environment().variable("STATE_DIRECTORY") == Some(DEFAULT);
     match choose(
         (default, reader.environment().content_of(default)),
@@ -56,29 +56,29 @@ pub(super) fn read(
     }
 }
 
-/// Chooses between the default folder and the one beside headscale's files.
+/// Chooses between the default directory and the one beside headscale's files.
 fn choose<'a>(
-    (default, in_default): (&'a Path, FolderContent),
-    (beside, in_beside): (&'a Path, FolderContent),
+    (default, in_default): (&'a Path, DirContent),
+    (beside, in_beside): (&'a Path, DirContent),
     prefers_default: bool,
 ) -> Result<&'a Path, TwoReplicas> {
     match (in_default, in_beside) {
-        (FolderContent::Replica, FolderContent::Replica) => {
+        (DirContent::Replica, DirContent::Replica) => {
             Err(TwoReplicas { default: default.to_owned(), beside: beside.to_owned() })
         }
-        (FolderContent::Replica, _) => Ok(default),
-        (_, FolderContent::Replica) => Ok(beside),
+        (DirContent::Replica, _) => Ok(default),
+        (_, DirContent::Replica) => Ok(beside),
         // It may contain a replica, which must not be replaced by an empty one.
-        (FolderContent::Unreadable, _) => Ok(default),
-        (FolderContent::Nothing, _) if prefers_default => Ok(default),
-        (FolderContent::Nothing, _) => Ok(beside),
+        (DirContent::Unreadable, _) => Ok(default),
+        (DirContent::Nothing, _) if prefers_default => Ok(default),
+        (DirContent::Nothing, _) => Ok(beside),
     }
 }
 
-/// Error of [`choose`]: both folders contain a replica.
+/// Error of [`choose`]: both directories contain a replica.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "is missing, but {} and {} both contain the data of a replica; set it to the folder to use",
+    "is missing, but {} and {} both contain the data of a replica; set it to the directory to use",
     default.display(),
     beside.display()
 )]
@@ -93,7 +93,7 @@ mod tests {
 
     #[test]
     fn data_is_found_where_it_was_written_and_new_data_goes_beside_headscales() {
-        use FolderContent::{Nothing, Replica, Unreadable};
+        use DirContent::{Nothing, Replica, Unreadable};
         let (default, beside) = (Path::new("/default"), Path::new("/lib/hydrascale"));
         for (in_default, in_beside, prefers_default, expected) in [
             (Nothing, Nothing, false, Some(beside)),

@@ -1,4 +1,4 @@
-//! Copies of data folders, as the snapshot of a volume or of a virtual machine makes them.
+//! Copies of data directories, as the snapshot of a volume or of a virtual machine makes them.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -12,7 +12,7 @@ use crate::{process::Signal, wait};
 /// Time limit for all threads of a process to pause. A thread in a disk sync takes a while.
 const PAUSE_LIMIT: Duration = Duration::from_secs(30);
 
-/// State of a replica while its folder is copied.
+/// State of a replica while its directory is copied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CopyOf {
     /// The replica is stopped with SIGTERM, and started again afterwards.
@@ -21,22 +21,22 @@ pub enum CopyOf {
     Running,
 }
 
-/// Copy of the data folder of a replica. It is deleted when it is dropped.
-pub struct FolderCopy {
+/// Copy of the data directory of a replica. It is deleted when it is dropped.
+pub struct DirCopy {
     index: usize,
-    folder: TempDir,
+    dir: TempDir,
 }
 
 impl Cluster {
-    /// Copies the data folder of a running replica, and waits until the replica is ready again.
-    pub async fn copy_folder(&mut self, index: usize, of: CopyOf) -> Result<FolderCopy> {
-        let folder = tempfile::tempdir_in(self.context.scratch())?;
+    /// Copies the data directory of a running replica, and waits until the replica is ready again.
+    pub async fn copy_dir(&mut self, index: usize, of: CopyOf) -> Result<DirCopy> {
+        let dir = tempfile::tempdir_in(self.context.scratch())?;
         let replica = self.replica(index)?;
         let data = replica.data();
         match of {
             CopyOf::Stopped => {
                 self.terminate(index).await?;
-                copy_contents(&data, folder.path()).await?;
+                copy_contents(&data, dir.path()).await?;
                 self.start_replica(index)?;
             }
             CopyOf::Running => {
@@ -44,20 +44,20 @@ impl Cluster {
                 replica.signal(Signal::Stop).await?;
                 let paused = async || is_paused(pid).then_some(());
                 wait::until("the replica is paused", PAUSE_LIMIT, paused).await?;
-                copy_contents(&data, folder.path()).await?;
+                copy_contents(&data, dir.path()).await?;
                 replica.signal(Signal::Continue).await?;
             }
         }
         self.wait_ready(index).await?;
-        Ok(FolderCopy { index, folder })
+        Ok(DirCopy { index, dir })
     }
 
-    /// Replaces the data folder of a stopped replica by its copy.
-    pub async fn put_back(&self, copy: &FolderCopy) -> Result<()> {
+    /// Replaces the data directory of a stopped replica by its copy.
+    pub async fn put_back(&self, copy: &DirCopy) -> Result<()> {
         let replica = self.replica(copy.index)?;
         ensure!(!replica.is_up(), "replica {} is running", replica.name());
-        replica.wipe().context("empty the data folder")?;
-        copy_contents(copy.folder.path(), &replica.data()).await
+        replica.wipe().context("empty the data directory")?;
+        copy_contents(copy.dir.path(), &replica.data()).await
     }
 }
 

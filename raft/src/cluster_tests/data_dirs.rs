@@ -1,5 +1,5 @@
-//! Data folders that went back in time, differ from the others, or contain an entry that cannot be
-//! applied.
+//! Data directories that went back in time, differ from the others, or contain an entry that cannot
+//! be applied.
 
 use std::fs;
 use std::path::Path;
@@ -25,7 +25,7 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Restarts a replica, and returns a copy of its folder from between.
+/// Restarts a replica, and returns a copy of its directory from between.
 pub(super) async fn snapshot(replica: &mut TestReplica) -> TempDir {
     replica.stop().await;
     let saved = tempfile::tempdir().unwrap();
@@ -55,7 +55,7 @@ async fn refusal(replica: &mut TestReplica) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_old_copy_of_a_folder_is_refused_for_good_however_often_it_starts() {
+async fn an_old_copy_of_a_directory_is_refused_for_good_however_often_it_starts() {
     let mut cluster = TestCluster::three().await;
     let id = cluster.replicas[2].id();
     let saved = snapshot(&mut cluster.replicas[2]).await;
