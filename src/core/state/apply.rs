@@ -8,71 +8,10 @@
 //! A refusal is an outcome, not an error: the command changed nothing. Deadlines that were due
 //! before the command are processed even if it is refused, as by a `Tick`.
 
-mod access;
-mod acme;
-mod additional_tailnets;
-mod address_pools;
-mod addresses;
-mod admit;
-mod admitted;
-mod alarms;
-mod audit;
-mod authorization;
 mod batch;
-mod caller;
-mod change_settings;
-mod cli_logins;
-mod commands;
-mod creators;
-mod deadlines;
-mod decisions;
-mod derp_sources;
-mod dns_challenges;
-mod dns_profiles;
-mod events;
-mod extra_records;
-mod follow;
-mod funnel_records;
-mod identity;
-mod import;
-mod isolation;
-mod keys;
-mod labels;
-mod learned_routes;
-mod links;
-mod lock;
-mod login;
-mod map_streams;
-mod name_reuse;
-mod new_cluster;
-mod nodes;
-mod oauth;
-mod offboarding;
-mod overrides;
-mod paths;
-mod policy;
-mod provider_users;
-mod prune;
-mod refresh_denials;
-mod refused_clients;
-mod register;
-mod replicas;
-mod requestable_groups;
-mod reservations;
-mod reset_time;
-mod result;
-mod routers;
-mod routes;
-mod scim;
-mod secret_hash;
-mod services;
-mod settings;
-mod sign_ins;
-mod ssh;
-mod txn;
-mod update;
-mod users;
-mod webhooks;
+pub(crate) mod commands;
+pub(crate) mod result;
+pub(crate) mod txn;
 
 use hydrascale_machine::{Bug, FEATURE_LEVELS, RowWrite, is_planted};
 use hydrascale_proto::state::v1::caller::Credential;
@@ -81,14 +20,8 @@ use hydrascale_proto::state::v1::{
     Audited, Command, Done, Outcome, Refusal, RefusalCode, Tick, outcome,
 };
 
-pub use self::additional_tailnets::tailnet_not_found;
 use self::commands::Phase;
 pub use self::commands::{Queue, required_level};
-pub use self::extra_records::EXTRA_RECORDS_MAX;
-pub use self::import::IMPORTED_ID_MAX;
-pub use self::links::LINKS_MAX;
-pub use self::policy::POLICY_BYTES_MAX;
-pub use self::reset_time::{ExpiryChange, KeyKind};
 use self::result::{OpResult, refuse};
 pub use self::result::{decode_outcome, encode_outcome, is_policy_changed, login_not_found};
 pub use self::txn::ApplyContext;
@@ -194,7 +127,7 @@ fn actor(op: &Op) -> &str {
 
 impl Txn<'_> {
     /// Replaces `state` with the result of the transaction.
-    fn commit(self, state: &mut State, result: outcome::Result) -> Applied {
+    pub(crate) fn commit(self, state: &mut State, result: outcome::Result) -> Applied {
         let set_time = self.set_time;
         let (new, writes, change) = self.finish();
         *state = new;
@@ -206,7 +139,7 @@ impl Txn<'_> {
     }
 
     /// Runs a step completely or not at all, then processes the deadlines that it made due.
-    fn run_step(
+    pub(crate) fn run_step(
         &mut self,
         actor: &str,
         step: impl FnOnce(&mut Self) -> OpResult,
@@ -245,8 +178,8 @@ impl Txn<'_> {
     }
 
     /// Runs an operation if the command table allows it in this tailnet at this time.
-    fn dispatch(&mut self, op: &Op) -> OpResult {
-        isolation::check_operation(&self.state, op)?;
+    pub(crate) fn dispatch(&mut self, op: &Op) -> OpResult {
+        crate::tailnet::isolation::check_operation(&self.state, op)?;
         if self.state.tailnet.is_none() && Phase::of(op) != Phase::Always {
             return Err(refuse(RefusalCode::Precondition, reason::tailnet_not_initialised()));
         }

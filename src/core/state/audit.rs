@@ -1,5 +1,6 @@
 //! Audit log: records of changes and of refused attempts, their hash chains and their retention.
 
+mod apply;
 mod changes;
 
 use std::sync::Arc;

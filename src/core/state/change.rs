@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hydrascale_types::{NodeId, NodeKey, ReplicaId, TailnetId, UserId};
 
 use super::Node;
-use super::hostinfo::HostinfoSummary;
+use crate::nodes::hostinfo::HostinfoSummary;
 
 /// Changes made by one command, or by several merged ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,5 +1,16 @@
 //! Comparison of secrets of all kinds with their stored hashes.
 
+pub(crate) mod api_keys;
+pub(crate) mod cli_logins;
+pub(crate) mod creators;
+pub(crate) mod entity;
+pub(crate) mod keys;
+pub(crate) mod lifetimes;
+pub(crate) mod oauth;
+pub(crate) mod pre_auth_keys;
+mod secret_hash;
+pub(crate) mod trust;
+
 use super::State;
 use super::secret::{SecretKind, SecretText, UNVERIFIED, same_hash};
 

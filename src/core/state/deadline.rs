@@ -1,6 +1,10 @@
 //! Deadlines: changes that happen at a certain time, without a command of their own. The times are
 //! a pure function of the rows.
 
+mod apply;
+mod retention;
+mod schedule;
+
 use hydrascale_types::{NodeId, TailnetId, Timestamp, UserId};
 use imbl::{OrdMap, OrdSet};
 

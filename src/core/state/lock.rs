@@ -5,11 +5,13 @@
 //! ID of a key is the public key itself. [`Authority`] decides which keys are trusted. Invariants
 //! and design decisions: `lock/DESIGN.md`.
 
+mod apply;
 mod authority;
 mod cbor;
 mod crypto;
 mod error;
 mod signature;
+pub(crate) mod state;
 mod update;
 
 #[cfg(any(test, feature = "lock-client"))]

@@ -4,14 +4,15 @@
 //! the suffix `-1`, `-2`, … as in headscale. Unlike in headscale, the label is shortened so that it
 //! fits into 63 bytes with its suffix.
 
+pub(crate) mod reservations;
 mod reserved;
 
 use hydrascale_types::tailcfg::needs_escape;
 
 pub use self::reserved::Reserved;
 pub(super) use self::reserved::{LOCALHOST, reserved_because};
-use super::convert::FieldError;
 use crate::reason;
+use crate::tables::convert::FieldError;
 
 /// Maximum length of a DNS label, in bytes (RFC 1035 §2.3.4).
 pub(super) const MAX_LABEL_BYTES: usize = 63;

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use hydrascale_proto::state::v1::command::Op;
 
 use super::State;
-use super::allocate::Pool;
+use crate::nodes::allocate::Pool;
 
 impl State {
     /// Returns the operation as proposed by a replica with the bug: instead of entropy, it contains

@@ -1,12 +1,14 @@
 //! Versions of the policy.
 
+pub(crate) mod apply;
+
 use bytes::Bytes;
 use hydrascale_proto::state::v1;
 use hydrascale_types::Timestamp;
 
-use crate::load_error::RowError;
 use crate::tables::Codec;
 use crate::tables::codec::encode;
+use crate::tables::load_error::RowError;
 
 /// Version of the policy.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,6 +2,10 @@
 //!
 //! Roles and the names of scopes are the same as in Tailscale. Two more scopes are for the cluster.
 
+pub(crate) mod authority;
+pub(crate) mod caller;
+mod decisions;
+
 use std::fmt;
 
 use crate::{ApiKey, State, User, UserRole};

@@ -2,6 +2,7 @@
 //!
 //! Whether a node may host a service also depends on the policy, so `policy` decides that.
 
+mod apply;
 mod ports;
 mod rows;
 

@@ -3,9 +3,11 @@
 //! The first of these applies: the value set through the API, if the operator's limit allows it;
 //! the limit that an operator has set through the API; the configuration file; the default.
 
+pub(crate) mod apply;
 mod definition;
-mod file;
+pub(crate) mod file;
 mod kind;
+pub(crate) mod overrides;
 mod table;
 #[cfg(test)]
 mod tests;

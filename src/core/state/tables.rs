@@ -6,8 +6,14 @@
 
 pub(crate) mod codec;
 mod container;
+pub(crate) mod convert;
 mod declare;
+pub(crate) mod difference;
+pub(crate) mod index;
 mod key;
+pub(crate) mod load;
+pub(crate) mod load_error;
+pub(crate) mod query;
 mod record;
 
 use std::sync::Arc;
@@ -20,17 +26,17 @@ use ipnet::IpNet;
 pub(crate) use self::codec::Codec;
 use self::container::{Container, InlineMap, Map, Optional, Single};
 use self::declare::{first, mark, storage, tables};
+use self::index::Index;
+use self::load_error::RowError;
 use self::record::Rules;
 pub(crate) use self::record::{Direct, Loadable, Record, Storage};
-use crate::cluster_rows::ClusterRows;
-use crate::creators::Creators;
-use crate::derp_sources::DerpSources;
-use crate::funnel_records::FunnelRecords;
-use crate::index::Index;
-use crate::load_error::RowError;
-use crate::lock_state::{LockUpdate, NodeLock};
-use crate::reservations::Registry;
-use crate::routers::Primary;
+use crate::cluster::derp_sources::DerpSources;
+use crate::cluster::rows::ClusterRows;
+use crate::credentials::creators::Creators;
+use crate::dns::funnel_records::FunnelRecords;
+use crate::lock::state::{LockUpdate, NodeLock};
+use crate::names::reservations::Registry;
+use crate::routes::routers::Primary;
 use crate::services::ServiceRegion;
 use crate::settings::Resolved;
 use crate::{

@@ -1,5 +1,11 @@
 //! Data that exists once per tailnet: settings, cluster-wide keys and ID counters.
 
+pub(crate) mod additional;
+mod follow;
+pub(crate) mod isolation;
+pub(crate) mod locator;
+pub(crate) mod quotas;
+
 use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -7,11 +13,11 @@ use bytes::Bytes;
 use hydrascale_proto::state::v1::{self, ObservedPeriod, RefreshRound};
 use hydrascale_types::{TailnetId, Timestamp};
 
-use super::convert::{settings_from_proto, settings_to_proto};
-use super::load_error::RowError;
 use super::tables::Codec;
 use super::tables::codec::{array, encode, optional};
 use super::{Change, Settings, State};
+use crate::tables::convert::{settings_from_proto, settings_to_proto};
+use crate::tables::load_error::RowError;
 
 /// Tailnet-wide data, created by the first command of a cluster.
 #[derive(Clone, PartialEq, Eq)]

@@ -19,6 +19,8 @@ mod own;
 #[cfg(test)]
 pub(super) mod scim;
 mod steps;
+#[cfg(any(test, feature = "testing"))]
+pub(crate) mod unique;
 mod values;
 #[cfg(test)]
 pub(super) mod webhooks;

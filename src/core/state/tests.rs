@@ -2,3 +2,5 @@
 
 mod golden;
 mod properties;
+#[cfg(test)]
+mod refusals;

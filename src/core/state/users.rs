@@ -1,14 +1,25 @@
 //! The users with an index of everything by which a request or a policy can name them.
 
+pub(crate) mod access;
+mod apply;
+mod imported;
+pub(crate) mod links;
+mod offboarding;
+pub(crate) mod provider;
+mod refresh_denials;
+pub(crate) mod scim;
+pub(crate) mod sign_ins;
+pub(crate) mod user;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hydrascale_types::{Timestamp, UserId};
 use imbl::{OrdMap, OrdSet};
 
-use super::difference::changed_keys;
-use super::index::OrdMultimap;
 use super::{User, UserRole};
+use crate::tables::difference::changed_keys;
+use crate::tables::index::OrdMultimap;
 
 /// Value by which users are found.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,5 +1,9 @@
 //! Webhooks and their queues of events.
 
+mod apply;
+pub(crate) mod event_types;
+mod events;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,10 +14,10 @@ use hydrascale_proto::state::v1::{
 use hydrascale_types::{NodeId, Timestamp};
 use imbl::OrdMap;
 
-use super::event_types::is_subscribed;
-use super::load_error::RowError;
+use self::event_types::is_subscribed;
 use super::tables::{Record, Storage};
 use super::{Change, NodeChange, State};
+use crate::tables::load_error::RowError;
 
 /// Time before a key expiry at which `nodeKeyExpiringInOneDay` is queued.
 pub(super) const EXPIRY_WARNING: Duration = Duration::from_hours(24);

@@ -11,7 +11,7 @@ use super::txn::Txn;
 use crate::{State, reason};
 
 impl Txn<'_> {
-    pub(super) fn batch(&mut self, commands: &[Command]) -> BatchOutcome {
+    pub(crate) fn batch(&mut self, commands: &[Command]) -> BatchOutcome {
         let savepoint = self.savepoint();
         let outcomes = match self.run_together(commands, &savepoint.state) {
             Some(outcomes) => {
@@ -27,7 +27,7 @@ impl Txn<'_> {
     }
 
     /// Refuses a batch inside another command.
-    pub(super) fn nested_batch(&self, _: &Batch) -> OpResult {
+    pub(crate) fn nested_batch(&self, _: &Batch) -> OpResult {
         Err(invalid(reason::batch_nested()))
     }
 

@@ -10,17 +10,17 @@ use hydrascale_proto::state::v1::{self, command::Op};
 pub use self::columns::Queue;
 use self::columns::Queue::{Admin, Registration, Report};
 use self::columns::Right::{Needs, NoScope, OwnNodesOr, Unlimited, Write};
-pub(super) use self::columns::{Phase, Place, Right, SavepointUse};
+pub(crate) use self::columns::{Phase, Place, Right, SavepointUse};
 use self::columns::{cell, commands};
-use super::change_settings::change_level;
 use super::result::OpResult;
-use super::settings::{init_level, update_level};
 use super::txn::Txn;
 use crate::rights::Area::{
     Cluster, Devices, Dns, Policy, Posture, Routes, Secrets, Services, Settings, Tailnets, Users,
     Webhooks,
 };
 use crate::rights::Rights;
+use crate::settings::apply::change_level;
+use crate::settings::file::apply::{init_level, update_level};
 use crate::{AttributeKind, TEST_SIGN_IN_ACCOUNT};
 
 /// Feature level of the commands that every supported version knows.

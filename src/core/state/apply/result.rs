@@ -7,19 +7,19 @@ use bytes::Bytes;
 use hydrascale_proto::state::v1::{Done, Outcome, Refusal, RefusalCode, outcome};
 use prost::{DecodeError, Message};
 
-use crate::convert::FieldError;
 use crate::reason::{self, Reason};
+use crate::tables::convert::FieldError;
 
 /// Result of one operation.
-pub(super) type OpResult = Result<Done, Refusal>;
+pub(crate) type OpResult = Result<Done, Refusal>;
 
 /// Creates the result of a command that changed the object with this ID.
-pub(super) fn done(id: u64) -> Done {
+pub(crate) fn done(id: u64) -> Done {
     Done { id, stream_no: None }
 }
 
 /// Creates the refusal of a command; a refused command changes nothing.
-pub(super) fn refuse(code: RefusalCode, reason: Reason) -> Refusal {
+pub(crate) fn refuse(code: RefusalCode, reason: Reason) -> Refusal {
     Refusal {
         code: code.into(),
         reason: reason.name.to_owned(),
@@ -29,12 +29,12 @@ pub(super) fn refuse(code: RefusalCode, reason: Reason) -> Refusal {
 }
 
 /// Creates the refusal of a command with an invalid field.
-pub(super) fn invalid(reason: Reason) -> Refusal {
+pub(crate) fn invalid(reason: Reason) -> Refusal {
     refuse(RefusalCode::Invalid, reason)
 }
 
 /// Creates the refusal of a command whose caller lacks a right.
-pub(super) fn forbidden(reason: Reason) -> Refusal {
+pub(crate) fn forbidden(reason: Reason) -> Refusal {
     refuse(RefusalCode::Forbidden, reason)
 }
 
@@ -46,7 +46,7 @@ impl From<FieldError> for Refusal {
 
 /// Creates the refusal for a login that is not pending. At most 64 characters of `auth_id` are
 /// repeated.
-pub(super) fn no_such_login(auth_id: &str) -> Refusal {
+pub(crate) fn no_such_login(auth_id: &str) -> Refusal {
     let reason = reason::login_not_found(format_args!("{auth_id:.64}"));
     refuse(RefusalCode::LoginNotFound, reason)
 }

@@ -11,10 +11,10 @@ use hydrascale_proto::state::v1::{Refusal, RefusalCode};
 use hydrascale_types::{NodeId, NodeKey, RegionId, Timestamp, UserId};
 
 use self::write::TxnState;
-use super::caller::Caller;
 use super::result::refuse;
-use crate::lock_state::NodeLock;
+use crate::lock::state::NodeLock;
 use crate::rights::Rights;
+use crate::rights::caller::Caller;
 use crate::tables::Record;
 use crate::{
     Approval, Change, Entity, MapStream, Node, NodeChange, Replica, Settings, SshApproval,
@@ -34,36 +34,36 @@ pub struct ApplyContext {
 }
 
 /// Command in progress on a copy of the state.
-pub(super) struct Txn<'a> {
-    pub(super) state: TxnState,
-    pub(super) ctx: &'a ApplyContext,
+pub(crate) struct Txn<'a> {
+    pub(crate) state: TxnState,
+    pub(crate) ctx: &'a ApplyContext,
     /// Position of the current operation in its batch; 0 outside a batch.
-    pub(super) position: u32,
+    pub(crate) position: u32,
     /// Time that an operation of this command has set.
-    pub(super) set_time: Option<Timestamp>,
+    pub(crate) set_time: Option<Timestamp>,
     writes: Vec<RowWrite>,
     /// Tailnet before the command. Its row is encoded at the end, because each new node changes it
     /// three times.
     stored_tailnet: Option<Arc<Tailnet>>,
-    pub(super) change: Change,
+    pub(crate) change: Change,
     /// Caller of the operation in progress, if it comes from the API.
-    pub(super) caller: Option<Caller>,
+    pub(crate) caller: Option<Caller>,
     /// Returns true for the key of a node of another tailnet.
-    pub(super) is_foreign: &'a dyn Fn(&NodeKey) -> bool,
+    pub(crate) is_foreign: &'a dyn Fn(&NodeKey) -> bool,
     /// True if the operation in progress has given such a key to a node.
-    pub(super) has_foreign_key: bool,
+    pub(crate) has_foreign_key: bool,
 }
 
 /// State to restore if an operation is refused.
-pub(super) struct Savepoint {
-    pub(super) state: State,
+pub(crate) struct Savepoint {
+    pub(crate) state: State,
     set_time: Option<Timestamp>,
     writes: usize,
     change: Change,
 }
 
 impl<'a> Txn<'a> {
-    pub(super) fn new(state: State, ctx: &'a ApplyContext) -> Self {
+    pub(crate) fn new(state: State, ctx: &'a ApplyContext) -> Self {
         Self {
             stored_tailnet: state.tailnet.clone(),
             state: TxnState(state),
@@ -78,12 +78,12 @@ impl<'a> Txn<'a> {
         }
     }
 
-    pub(super) fn now(&self) -> Timestamp {
+    pub(crate) fn now(&self) -> Timestamp {
         self.set_time.unwrap_or(self.ctx.now)
     }
 
     /// Returns the state, the last write of each row, and the change.
-    pub(super) fn finish(mut self) -> (State, Vec<RowWrite>, Change) {
+    pub(crate) fn finish(mut self) -> (State, Vec<RowWrite>, Change) {
         let stored = self.stored_tailnet.as_ref().map(Arc::as_ptr);
         let changed = self.state.tailnet.as_ref().filter(|now| Some(Arc::as_ptr(now)) != stored);
         self.writes.extend(changed.map(|tailnet| RowWrite::Put(tailnet.to_row())));
@@ -95,7 +95,7 @@ impl<'a> Txn<'a> {
     }
 
     /// Saves the state. The change so far is set aside until the operation ends.
-    pub(super) fn savepoint(&mut self) -> Savepoint {
+    pub(crate) fn savepoint(&mut self) -> Savepoint {
         Savepoint {
             state: self.state.clone(),
             set_time: self.set_time,
@@ -105,13 +105,13 @@ impl<'a> Txn<'a> {
     }
 
     /// Keeps everything done since the savepoint.
-    pub(super) fn keep(&mut self, since: Savepoint) {
+    pub(crate) fn keep(&mut self, since: Savepoint) {
         let change = std::mem::replace(&mut self.change, since.change);
         self.change.merge(change);
     }
 
     /// Undoes everything done since the savepoint.
-    pub(super) fn roll_back(&mut self, to: Savepoint) {
+    pub(crate) fn roll_back(&mut self, to: Savepoint) {
         self.state.0 = to.state;
         self.set_time = to.set_time;
         if !is_planted(Bug::RefusalKeepsWrites) {
@@ -120,13 +120,13 @@ impl<'a> Txn<'a> {
         self.change = to.change;
     }
 
-    pub(super) fn settings(&self) -> Result<Settings, Refusal> {
+    pub(crate) fn settings(&self) -> Result<Settings, Refusal> {
         let missing = || refuse(RefusalCode::Precondition, reason::tailnet_missing());
         self.state.settings().cloned().ok_or_else(missing)
     }
 
     /// Changes the tailnet's row, for example to assign the next ID.
-    pub(super) fn with_tailnet<T>(
+    pub(crate) fn with_tailnet<T>(
         &mut self,
         alter: impl FnOnce(&mut Tailnet) -> T,
     ) -> Result<T, Refusal> {
@@ -138,7 +138,7 @@ impl<'a> Txn<'a> {
     }
 
     /// Records that key expiries up to this time were announced.
-    pub(super) fn announced_until(&mut self, now: Timestamp) {
+    pub(crate) fn announced_until(&mut self, now: Timestamp) {
         let tailnet = self.state.tailnet.as_ref().filter(|row| row.announced_until < now);
         if let Some(tailnet) = tailnet {
             self.put_tailnet(Tailnet { announced_until: now, ..(**tailnet).clone() });
@@ -146,7 +146,7 @@ impl<'a> Txn<'a> {
     }
 
     /// Stores a user. A suspension revokes the user's requests and their access for good.
-    pub(super) fn put_user(&mut self, mut user: User) {
+    pub(crate) fn put_user(&mut self, mut user: User) {
         self.touch(|| Entity::User(user.id));
         let old = self.state.user(user.id).cloned();
         self.reserve_names_of_user(old.as_deref(), Some(&user));
@@ -164,11 +164,11 @@ impl<'a> Txn<'a> {
 
     /// Stores a user in which only the requests for access have changed. The caller needs no right
     /// over the user for that.
-    pub(super) fn put_user_row(&mut self, user: User) {
+    pub(crate) fn put_user_row(&mut self, user: User) {
         self.write(user.id, Some(user));
     }
 
-    pub(super) fn delete_user(&mut self, id: UserId) {
+    pub(crate) fn delete_user(&mut self, id: UserId) {
         self.touch(|| Entity::User(id));
         let old = self.state.user(id).cloned();
         self.reserve_names_of_user(old.as_deref(), None);
@@ -179,7 +179,7 @@ impl<'a> Txn<'a> {
 
     /// Stores a new or changed node; an equal one is skipped. If the owner or the advertised routes
     /// change, an administrator's decision about the routes no longer applies.
-    pub(super) fn put_node(&mut self, mut node: Node) {
+    pub(crate) fn put_node(&mut self, mut node: Node) {
         self.touch(|| Entity::Node(node.id));
         node.owner_suspended = self.state.is_suspended(node.user_id);
         if let Some(limit) = node.scheduled_expiry.filter(|at| *at > self.now()) {
@@ -243,7 +243,7 @@ impl<'a> Txn<'a> {
 
     /// Deletes a node, its map stream, the SSH checks from and to it, and the approvals of SSH
     /// logins from it.
-    pub(super) fn delete_node_row(&mut self, node: &Node) {
+    pub(crate) fn delete_node_row(&mut self, node: &Node) {
         let id = node.id;
         self.touch(|| Entity::Node(id));
         self.reserve_names_of_node(Some(node), None);
@@ -275,7 +275,7 @@ impl<'a> Txn<'a> {
 
     /// Adds the pending checks of this login to the change, which wakes the tasks that wait for
     /// them.
-    pub(super) fn announce_ssh_login(&mut self, login: &SshLogin) {
+    pub(crate) fn announce_ssh_login(&mut self, login: &SshLogin) {
         let checks = self.state.ssh_checks();
         let same = checks.filter(|check| check.approved.is_none() && check.login() == *login);
         let ids = same.map(|check| check.auth_id.clone());
@@ -307,13 +307,13 @@ impl<'a> Txn<'a> {
         }
     }
 
-    pub(super) fn delete_map_stream(&mut self, id: NodeId) {
+    pub(crate) fn delete_map_stream(&mut self, id: NodeId) {
         self.delete_service_region(id);
         self.delete::<MapStream>(id);
     }
 
     /// Stores a replica's row; an equal one is skipped.
-    pub(super) fn put_replica(&mut self, replica: Replica) {
+    pub(crate) fn put_replica(&mut self, replica: Replica) {
         let old = self.state.replicas.get(&replica.id);
         if old.is_some_and(|old| **old == replica) {
             return;
@@ -327,7 +327,7 @@ impl<'a> Txn<'a> {
         self.change.derp_map |= self.state.derp_map() != old_map;
     }
 
-    pub(super) fn announce_key_expiry(&mut self, id: NodeId) {
+    pub(crate) fn announce_key_expiry(&mut self, id: NodeId) {
         self.change.node(id, NodeChange::EXPIRY);
     }
 

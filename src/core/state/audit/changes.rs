@@ -13,8 +13,8 @@ use hydrascale_types::Timestamp;
 use imbl::OrdMap;
 
 use super::AUDIT_TEXT_BYTES_MAX;
-use crate::authority::role_text;
-use crate::difference::differing;
+use crate::rights::authority::role_text;
+use crate::tables::difference::differing;
 use crate::{
     ApiKey, Change, Node, PreAuthKey, Replica, Service, State, User, quota_name, settings,
 };

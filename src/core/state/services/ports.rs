@@ -1,7 +1,7 @@
 //! Ports of services, written as `tailcfg.ProtoPortRange`: `tcp:443`, `udp:5000-5010` or `*`.
 
-use crate::convert::FieldError;
 use crate::reason;
+use crate::tables::convert::FieldError;
 
 /// Only entry in the ports of a service whose hosts can serve any ports.
 pub(super) const ANY_PORTS: &str = "do-not-validate";

@@ -6,9 +6,9 @@ use hydrascale_proto::state::v1::{
 };
 use hydrascale_types::{NodeId, RegionId};
 
-use crate::load_error::RowError;
 use crate::tables::Codec;
 use crate::tables::codec::encode;
+use crate::tables::load_error::RowError;
 use crate::{Service, State};
 
 impl Service {

@@ -1,5 +1,7 @@
 //! Values of the configuration file, as commands and rows carry them.
 
+pub(crate) mod apply;
+
 use std::collections::BTreeMap;
 
 use hydrascale_machine::{FEATURE_LEVELS, LEVEL_0_2};
@@ -7,7 +9,7 @@ use hydrascale_proto::state::v1::{self, SettingValue};
 
 use super::{Setting, Settings};
 use crate::State;
-use crate::convert::settings_from_proto;
+use crate::tables::convert::settings_from_proto;
 
 /// Values of a configuration file. A setting is absent until the cluster has its feature level and
 /// the replicas agree on its value.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use hydrascale_types::{Release, format_duration};
 
-use crate::convert::millis;
+use crate::tables::convert::millis;
 
 /// Longest period that the API accepts. A longer one is a mistake in the unit.
 const PERIOD_MAX: Duration = Duration::from_hours(3650 * 24);

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use hydrascale_types::RegionId;
 use prost::Message;
 
-use crate::load_error::RowError;
+use super::load_error::RowError;
 
 /// Conversion between a row in memory and its stored message.
 pub(crate) trait Codec: Sized {

@@ -6,7 +6,7 @@ use prost::Message;
 
 use super::Codec;
 use super::key::Key;
-use crate::load_error::RowError;
+use super::load_error::RowError;
 use crate::{Change, Entity, State};
 
 /// Row of a table, in memory. Only the table's declaration implements this trait.

@@ -116,7 +116,7 @@ macro_rules! commands {
         }
 
         impl Place {
-            pub(super) const fn of(op: &Op) -> Self {
+            pub(crate) const fn of(op: &Op) -> Self {
                 match op {
                     $(Op::$message(_) => Self::$place,)*
                 }
@@ -124,7 +124,7 @@ macro_rules! commands {
         }
 
         impl Phase {
-            pub(super) const fn of(op: &Op) -> Self {
+            pub(crate) const fn of(op: &Op) -> Self {
                 match op {
                     $(Op::$message(_) => Self::$phase,)*
                 }
@@ -133,7 +133,7 @@ macro_rules! commands {
 
         impl Right {
             /// Returns the permission that an operation needs at the cluster's feature level.
-            pub(super) fn of(op: &Op, level: u32) -> Self {
+            pub(crate) fn of(op: &Op, level: u32) -> Self {
                 match op {
                     $(Op::$message(_message) => {
                         cell!($right $(($right_argument))?; _message, level)
@@ -152,7 +152,7 @@ macro_rules! commands {
         }
 
         impl SavepointUse {
-            pub(super) const fn of(op: &Op) -> Self {
+            pub(crate) const fn of(op: &Op) -> Self {
                 match op {
                     $(Op::$message(_) => Self::$savepoint,)*
                 }

@@ -10,8 +10,8 @@ use hydrascale_proto::state::v1::TailnetEntry;
 use hydrascale_types::NodeId;
 
 use super::Txn;
+use crate::lock::state::LockUpdate;
 use crate::lock::{Authority, LockError, Update};
-use crate::lock_state::LockUpdate;
 use crate::tables::{Codec, Direct, Record, Storage};
 use crate::{State, Tailnet};
 

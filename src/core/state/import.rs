@@ -1,0 +1,4 @@
+//! Import of a tailnet from headscale or from an export.
+
+pub(crate) mod apply;
+pub(crate) mod origins;

@@ -1,0 +1,19 @@
+//! Nodes: their names, addresses and attributes, their presence, and their removal.
+
+mod address_pools;
+pub(crate) mod addresses;
+pub(crate) mod allocate;
+mod apply;
+pub(crate) mod attributes;
+mod authorization;
+pub(crate) mod duplicates;
+pub(crate) mod hostinfo;
+pub(crate) mod label_numbers;
+mod labels;
+pub(crate) mod map_streams;
+mod name_reuse;
+pub(crate) mod node;
+mod paths;
+pub(crate) mod prune;
+mod refused_clients;
+mod update;

@@ -1,0 +1,142 @@
+//! Tailnet addresses of nodes and services.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+use hydrascale_machine::{Bug, is_planted};
+use hydrascale_proto::state::v1::{Refusal, RefusalCode, SetNodeIpv4};
+use hydrascale_types::NodeId;
+use ipnet::IpNet;
+
+use super::allocate::Pool;
+use crate::apply::result::{OpResult, done, invalid, refuse};
+use crate::apply::txn::Txn;
+use crate::{Approval, reason};
+
+/// Order in which free addresses are allocated.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Order {
+    /// The order of `prefixes.allocation`.
+    Configured,
+    /// At random, without moving the position of the sequence.
+    Random,
+}
+
+impl Txn<'_> {
+    /// Allocates the next IPv4 address; returns `None` if the tailnet has no IPv4 prefix.
+    pub(crate) fn next_ipv4(&mut self, entropy: u64) -> Result<Option<Ipv4Addr>, Refusal> {
+        self.next_ipv4_in(Order::Configured, entropy)
+    }
+
+    pub(crate) fn next_ipv4_in(
+        &mut self,
+        order: Order,
+        entropy: u64,
+    ) -> Result<Option<Ipv4Addr>, Refusal> {
+        let Some(prefix) = self.settings()?.ipv4_prefix else {
+            return Ok(None);
+        };
+        let cursor = self.state.tailnet().and_then(|tailnet| tailnet.last_ipv4);
+        let found = self.next_address(Pool::v4(prefix), cursor.map(IpAddr::V4), order, entropy)?;
+        let Some(IpAddr::V4(ip)) = found else {
+            return Err(exhausted(&prefix.to_string()));
+        };
+        if order == Order::Configured {
+            self.with_tailnet(|tailnet| tailnet.last_ipv4 = Some(ip))?;
+        }
+        Ok(Some(ip))
+    }
+
+    /// Allocates the next IPv6 address; returns `None` if the tailnet has no IPv6 prefix.
+    pub(crate) fn next_ipv6(&mut self, entropy: u64) -> Result<Option<Ipv6Addr>, Refusal> {
+        self.next_ipv6_in(Order::Configured, entropy)
+    }
+
+    pub(crate) fn next_ipv6_in(
+        &mut self,
+        order: Order,
+        entropy: u64,
+    ) -> Result<Option<Ipv6Addr>, Refusal> {
+        let Some(prefix) = self.settings()?.ipv6_prefix else {
+            return Ok(None);
+        };
+        let cursor = self.state.tailnet().and_then(|tailnet| tailnet.last_ipv6);
+        let found = self.next_address(Pool::v6(prefix), cursor.map(IpAddr::V6), order, entropy)?;
+        let Some(IpAddr::V6(ip)) = found else {
+            return Err(exhausted(&prefix.to_string()));
+        };
+        if order == Order::Configured {
+            self.with_tailnet(|tailnet| tailnet.last_ipv6 = Some(ip))?;
+        }
+        Ok(Some(ip))
+    }
+
+    pub(crate) fn set_node_ipv4(&mut self, op: &SetNodeIpv4) -> OpResult {
+        let mut node = self.existing_node(NodeId(op.node_id))?;
+        let ip = Ipv4Addr::from_bits(op.address);
+        let prefix = self.settings()?.ipv4_prefix;
+        if !prefix.is_some_and(|prefix| Pool::v4(prefix).offers(ip.into())) {
+            return Err(invalid(reason::address_not_allowed(ip)));
+        }
+        let holder = self.state.node_by_ip(ip.into()).map(|holder| holder.id);
+        if let Some(id) = holder.filter(|id| *id != node.id) {
+            return Err(refuse(RefusalCode::AlreadyExists, reason::address_in_use(ip, id)));
+        }
+        self.refuse_service_address(ip.into())?;
+        if node.ipv4 != Some(ip) {
+            let holder = self.state.holder_of(&node);
+            self.give_address(node.ipv4.map(IpAddr::V4), ip.into(), &holder)?;
+            self.record_grant(node.id, Approval::Identity);
+        }
+        node.ipv4 = Some(ip);
+        self.put_node(node);
+        Ok(done(op.node_id))
+    }
+
+    fn next_address(
+        &self,
+        pool: Pool,
+        cursor: Option<IpAddr>,
+        order: Order,
+        entropy: u64,
+    ) -> Result<Option<IpAddr>, Refusal> {
+        if is_planted(Bug::AddressByProposer) {
+            return Ok(pool.at(entropy));
+        }
+        let used = &self.state.index.node_by_ip;
+        let first = if order == Order::Random || self.settings()?.random_allocation {
+            pool.random(entropy, used)
+        } else {
+            pool.after(cursor, used)
+        };
+        let kept = |ip: IpAddr| self.is_address_kept(ip).then(|| IpNet::from(ip));
+        Ok(first.and_then(|first| self.first_outside(pool, first, kept)))
+    }
+
+    /// Returns the first free address of a pool, from the free address `first` on, around which
+    /// `gap` finds no range to skip. It lies in an approved subnet only if there is no other.
+    pub(crate) fn first_outside(
+        &self,
+        pool: Pool,
+        first: IpAddr,
+        gap: impl Fn(IpAddr) -> Option<IpNet>,
+    ) -> Option<IpAddr> {
+        let search = |gap: &dyn Fn(IpAddr) -> Option<IpNet>| {
+            let mut candidate = first;
+            let mut skipped = BTreeSet::new();
+            while let Some(range) = gap(candidate) {
+                // The search has wrapped around if it reaches a range again.
+                if !skipped.insert(range) {
+                    return None;
+                }
+                candidate = pool.after(Some(range.broadcast()), &self.state.index.node_by_ip)?;
+            }
+            Some(candidate)
+        };
+        search(&|ip| self.state.subnet_around(ip).or_else(|| gap(ip))).or_else(|| search(&gap))
+    }
+}
+
+fn exhausted(prefix: &str) -> Refusal {
+    refuse(RefusalCode::AddressesExhausted, reason::addresses_exhausted(prefix))
+}

@@ -1,0 +1,7 @@
+//! Subnet routes and exit nodes: approval, and the choice of primary routers.
+
+pub(crate) mod apply;
+pub(crate) mod learned;
+pub(crate) mod overlap;
+pub(crate) mod routers;
+pub(crate) mod table;

@@ -1,0 +1,176 @@
+//! Health of routers, and the primary router of each subnet.
+//!
+//! A route is active if a node advertises it and it is approved. Of several nodes with the same
+//! active subnet route one is primary, so that no two peers of a netmap have it.
+
+mod apply;
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use hydrascale_proto::state::v1::{PrimaryRow, RouterRow};
+use hydrascale_types::{NodeId, Timestamp};
+use ipnet::IpNet;
+
+use crate::tables::Codec;
+use crate::tables::codec::encode;
+use crate::tables::load_error::RowError;
+use crate::{Node, State};
+
+/// Availability of a node that serves its peers, such as a router, the host of a service or a
+/// recorder; the best one first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Availability {
+    /// Online, and it answered its last probe if it got one.
+    #[default]
+    Healthy,
+    /// Online, but it did not answer its last probe.
+    Failing,
+    /// Offline, or ignored by its peers because of Tailnet Lock.
+    Offline,
+    /// It drops all incoming connections (`--shields-up`). That is worse than being offline, because
+    /// an offline node may only have lost its connection to the replicas.
+    ShieldsUp,
+    /// Its key has expired; it may still have a map stream and answer probes.
+    Expired,
+}
+
+/// Order in which routers are chosen: by availability, then the one that has worked the longest.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RouterRank {
+    /// First criterion of the order.
+    pub availability: Availability,
+    returned_at_ms: i64,
+}
+
+impl State {
+    /// Returns the primary router of a subnet. Unless one is stored, it
+    /// is the online router with the lowest ID, or the lowest ID if all are offline.
+    pub fn primary_router(&self, prefix: IpNet) -> Option<NodeId> {
+        let stored = self.primaries.get(&prefix).map(|primary| primary.node_id);
+        stored.or_else(|| self.routers_of(prefix).min_by_key(|id| (!self.is_online(*id), *id)))
+    }
+
+    /// Returns the routers that share a subnet with another router, and the hosts that share a
+    /// service.
+    pub fn redundant_routers(&self) -> BTreeSet<NodeId> {
+        let routes = || self.index.routers_by_subnet.iter();
+        let neighbours = routes().zip(routes().skip(1));
+        let shared = neighbours.filter(|(one, next)| one.0 == next.0);
+        let routers = shared.flat_map(|(one, next)| [one.1, next.1]);
+        routers.chain(self.redundant_hosts()).collect()
+    }
+
+    /// Returns the online routers that did not answer their last probe, in ID order.
+    pub fn failing_routers(&self) -> impl Iterator<Item = NodeId> {
+        let failing = self.routers.values().filter(|row| row.failing);
+        failing.map(|row| NodeId(row.node_id))
+    }
+
+    /// Returns the active subnet routes of all nodes.
+    pub fn subnets(&self) -> BTreeSet<IpNet> {
+        let routes = self.index.routers_by_subnet.iter();
+        routes.map(|(prefix, _)| *prefix).collect()
+    }
+
+    /// Returns the availability of a node for its peers.
+    pub fn availability(&self, id: NodeId) -> Availability {
+        self.router_rank(id).availability
+    }
+
+    /// Returns the rank of a node among the routers of a subnet or the hosts of a service.
+    pub fn router_rank(&self, id: NodeId) -> RouterRank {
+        let row = self.router_row(id);
+        let announced = self.effective_now(Timestamp::default());
+        let node = self.node(id);
+        let availability = match (self.is_online(id) && !self.is_locked_out(id), row.failing) {
+            _ if node.is_some_and(|node| node.is_expired(announced)) => Availability::Expired,
+            _ if node.is_some_and(|node| node.hostinfo.shields_up) => Availability::ShieldsUp,
+            (true, false) => Availability::Healthy,
+            (true, true) => Availability::Failing,
+            (false, _) => Availability::Offline,
+        };
+        RouterRank { availability, returned_at_ms: row.returned_at_ms }
+    }
+
+    /// Returns what a node offers to its peers in vain because its shields are up, such as "a subnet
+    /// router".
+    pub fn shielded_role(&self, node: &Node) -> Option<&'static str> {
+        if !node.hostinfo.shields_up {
+            return None;
+        }
+        let roles = [
+            (node.hostinfo.app_connector == Some(true), "an app connector"),
+            (node.subnets().next().is_some(), "a subnet router"),
+            (node.active_routes().next().is_some(), "an exit node"),
+            (self.may_host(node.id), "the host of a service"),
+            (node.hostinfo.peer_relay, "a peer relay"),
+        ];
+        roles.into_iter().find_map(|(has, role)| has.then_some(role))
+    }
+
+    /// Returns true if the node has active routes that its peers can use, whatever its probes show.
+    pub(crate) fn is_usable_router(&self, id: NodeId) -> bool {
+        self.is_online_router(id) && self.router_rank(id).availability < Availability::Offline
+    }
+
+    pub(crate) fn is_online_router(&self, id: NodeId) -> bool {
+        let node = self.node(id).filter(|_| self.is_online(id));
+        node.is_some_and(|node| node.active_routes().next().is_some() || self.may_host(id))
+    }
+
+    pub(crate) fn is_locked_out(&self, id: NodeId) -> bool {
+        self.node(id).is_some_and(|node| self.lock.locks_out(node))
+    }
+
+    pub(crate) fn router_row(&self, id: NodeId) -> RouterRow {
+        let row = self.routers.get(&id).copied().unwrap_or_default();
+        RouterRow { node_id: id.0, ..row }
+    }
+
+    pub(crate) fn routers_of(&self, prefix: IpNet) -> impl Iterator<Item = NodeId> {
+        self.index.routers_by_subnet.get(prefix).copied()
+    }
+
+    pub(crate) fn validate_router(&self, router: &RouterRow) -> Result<(), RowError> {
+        self.require_node(NodeId(router.node_id))
+    }
+
+    pub(crate) fn validate_primary(&self, primary: &Primary) -> Result<(), RowError> {
+        self.require_node(primary.node_id)
+    }
+}
+
+impl Node {
+    /// Returns the routes that are both advertised and approved, sorted; none if the node is not
+    /// authorized.
+    pub fn active_routes(&self) -> impl Iterator<Item = IpNet> {
+        let approved = self.approved_routes.iter().copied();
+        approved.filter(|route| self.is_authorized() && self.hostinfo.routable_ips.contains(route))
+    }
+
+    /// Returns the active routes without exit routes.
+    pub(crate) fn subnets(&self) -> impl Iterator<Item = IpNet> {
+        self.active_routes().filter(|route| route.prefix_len() > 0)
+    }
+}
+
+/// Primary router of a subnet that has several routers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Primary {
+    pub(crate) prefix: IpNet,
+    pub(crate) node_id: NodeId,
+}
+
+impl Codec for Primary {
+    type Message = PrimaryRow;
+
+    fn to_bytes(&self) -> Bytes {
+        encode(&PrimaryRow { prefix: self.prefix.to_string(), node_id: self.node_id.0 })
+    }
+
+    fn from_message(row: PrimaryRow) -> Result<Self, RowError> {
+        let prefix = row.prefix.parse().map_err(|_| RowError::Field("prefix"))?;
+        Ok(Self { prefix, node_id: NodeId(row.node_id) })
+    }
+}

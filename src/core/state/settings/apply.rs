@@ -1,0 +1,137 @@
+//! Changes of settings through the API, within the rights of the caller and the operator's limits.
+
+use hydrascale_machine::LEVEL_0_2;
+use hydrascale_proto::state::v1::{
+    ChangeSettings, OverrideSettings, OverridesRow, Refusal, SetDeviceApproval,
+};
+
+use crate::apply::result::{OpResult, done, forbidden, invalid};
+use crate::apply::txn::Txn;
+use crate::reason;
+use crate::rights::caller::require;
+use crate::rights::{Area, Rights};
+use crate::settings::{Limit, SetBy, Setting, find, level_of_key, store};
+
+/// Returns the feature level of the newest setting in a command.
+pub(crate) fn change_level(op: &ChangeSettings) -> u32 {
+    op.changes.iter().map(|change| level_of_key(&change.key)).fold(LEVEL_0_2, u32::max)
+}
+
+/// Returns the setting that a command names.
+pub(crate) fn known_setting(key: &str) -> Result<Setting, Refusal> {
+    Setting::from_key(key).ok_or_else(|| invalid(reason::setting_unknown(format!("{key:.64}"))))
+}
+
+impl Txn<'_> {
+    pub(crate) fn change_settings(&mut self, op: &ChangeSettings) -> OpResult {
+        let mut row = (*self.state.overrides).clone();
+        for change in &op.changes {
+            let setting = known_setting(&change.key)?;
+            let definition = setting.definition();
+            self.authorize_setting(setting)?;
+            if let Some(value) = change.value.filter(|value| !definition.kind.accepts(*value)) {
+                return Err(invalid(reason::setting_out_of_range(definition.key, value)));
+            }
+            if definition.limit != Limit::Free && self.is_operator() {
+                self.set_limit(&mut row, setting, change.value)?;
+            } else {
+                self.set_api_value(&mut row, setting, change.value)?;
+            }
+        }
+        // One write for all changes, because each write recomputes the deadlines of all nodes.
+        if row != *self.state.overrides {
+            self.put(row);
+        }
+        Ok(done(0))
+    }
+
+    /// Changes the four settings of API v2.
+    pub(crate) fn override_settings(&mut self, op: &OverrideSettings) -> OpResult {
+        let mut row = (*self.state.overrides).clone();
+        if let Some(required) = op.device_approval {
+            self.set_api_value(&mut row, Setting::DeviceApproval, Some(required.into()))?;
+        }
+        if op.reset || op.auto_update.is_some() {
+            self.set_api_value(&mut row, Setting::AutoUpdate, op.auto_update.map(u64::from))?;
+        }
+        if op.reset || op.node_expiry_ms.is_some() {
+            // In the first tailnet this command creates no limit, so that scripts that were written
+            // for 0.1.0 do not lock the console and Terraform out.
+            let is_limit = (!self.state.is_first() && self.ctx.level >= LEVEL_0_2)
+                || find(&row.operator_limits, Setting::NodeExpiry).is_some();
+            if is_limit && self.is_operator() {
+                self.set_limit(&mut row, Setting::NodeExpiry, op.node_expiry_ms)?;
+            } else {
+                self.set_api_value(&mut row, Setting::NodeExpiry, op.node_expiry_ms)?;
+            }
+        }
+        if let Some(is_on) = op.member_page {
+            self.set_api_value(&mut row, Setting::MemberPage, Some(is_on.into()))?;
+            // Readers are notified even if the value stays the same.
+            self.change.self_service = true;
+        }
+        if op.member_page.is_some() || row != *self.state.overrides {
+            self.put(row);
+        }
+        Ok(done(0))
+    }
+
+    fn authorize_setting(&self, setting: Setting) -> Result<(), Refusal> {
+        let set_by = setting.definition().set_by;
+        let authority = self.authority();
+        require(authority, set_by.rights())?;
+        if set_by == SetBy::Operator && !self.is_operator() {
+            return Err(forbidden(reason::setting_of_operator(setting.key())));
+        }
+        if set_by == SetBy::DevicesScope && authority.is_limited() {
+            return Err(forbidden(reason::setting_of_all_nodes(setting.key())));
+        }
+        Ok(())
+    }
+
+    /// An operator has no credential in an additional tailnet, and neither has the local socket.
+    fn is_operator(&self) -> bool {
+        let manages_tailnets = self.authority().rights.covers(Rights::write(Area::Tailnets));
+        self.caller_entity().is_none() || (self.state.is_first() && manages_tailnets)
+    }
+
+    /// Stores the operator's value of a limit, which replaces the administrators' value.
+    fn set_limit(
+        &mut self,
+        row: &mut OverridesRow,
+        setting: Setting,
+        value: Option<u64>,
+    ) -> Result<(), Refusal> {
+        store(&mut row.operator_limits, setting, value);
+        self.set_api_value(row, setting, None)
+    }
+
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "only 0.1.0's settings have their own field"
+    )]
+    fn set_api_value(
+        &mut self,
+        row: &mut OverridesRow,
+        setting: Setting,
+        value: Option<u64>,
+    ) -> Result<(), Refusal> {
+        if let Some(value) = value
+            && let Some(limit) = self.state.exceeded_limit(setting, value)
+        {
+            let [value, limit] = [value, limit].map(|number| setting.format(number));
+            return Err(forbidden(reason::setting_beyond_limit(setting.key(), value, limit)));
+        }
+        let is_on = value.map(|value| value != 0);
+        match setting {
+            Setting::AutoUpdate => row.auto_update = is_on,
+            Setting::DeviceApproval => {
+                self.set_device_approval(&SetDeviceApproval { required: is_on == Some(true) })?;
+            }
+            Setting::MemberPage => row.member_page_off = is_on == Some(false),
+            Setting::NodeExpiry => row.node_expiry_ms = value,
+            _ => store(&mut row.api_values, setting, value),
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,60 @@
+//! Quotas of an additional tailnet. The first tailnet has none.
+
+use hydrascale_proto::state::v1::{Quota, TailnetEntry};
+
+use crate::State;
+
+/// Each quota with its name and its default.
+pub const QUOTAS: [(Quota, &str, u64); 7] = [
+    (Quota::Nodes, "nodes", 10_000),
+    (Quota::Users, "users", 10_000),
+    (Quota::Keys, "keys", 10_000),
+    (Quota::PolicyBytes, "policy_bytes", 1_000_000),
+    (Quota::AuditBytes, "audit_bytes", 4 << 20),
+    (Quota::ChangesPerSecond, "changes_per_second", 100),
+    (Quota::RelayedBytesPerSecond, "relayed_bytes_per_second", 12_500_000),
+];
+
+/// Number of users and groups of SCIM that count as one user. SCIM also keeps deleted users.
+const SCIM_ROWS_PER_USER: usize = 4;
+
+/// Returns the name of a quota, such as `policy_bytes`.
+pub const fn quota_name(quota: Quota) -> &'static str {
+    QUOTAS[quota as usize].1
+}
+
+/// Returns the value of a quota of a tailnet.
+pub fn quota_of(entry: &TailnetEntry, quota: Quota) -> u64 {
+    let set = entry.quotas.iter().find(|limit| limit.quota() == quota);
+    set.map_or(QUOTAS[quota as usize].2, |limit| limit.max)
+}
+
+impl State {
+    /// Returns the value of a quota; `None` in the first tailnet.
+    pub fn quota(&self, quota: Quota) -> Option<u64> {
+        Some(quota_of(self.entry()?, quota))
+    }
+
+    /// Returns the amount that counts towards a quota; `None` for a rate, and for the audit log,
+    /// whose oldest records are deleted instead.
+    pub fn usage(&self, quota: Quota) -> Option<u64> {
+        let amount = match quota {
+            Quota::Nodes => self.nodes.len(),
+            Quota::Users => {
+                let directories = self.scim().iter();
+                let rows: usize = directories
+                    .map(|(_, directory)| directory.users.len() + directory.groups.len())
+                    .sum();
+                self.users.rows.len().max(rows.div_ceil(SCIM_ROWS_PER_USER))
+            }
+            Quota::Keys => {
+                self.pre_auth_keys.len() + self.api_keys.len() + self.oauth_clients.len()
+            }
+            Quota::PolicyBytes => self.policy().map_or(0, |policy| policy.text.len()),
+            Quota::AuditBytes | Quota::ChangesPerSecond | Quota::RelayedBytesPerSecond => {
+                return None;
+            }
+        };
+        Some(amount as u64)
+    }
+}

@@ -1,0 +1,240 @@
+//! Links of users to other accounts: after a change of the identity provider, or for a user that was
+//! created before its first login.
+
+use hydrascale_proto::state::v1::{
+    DeleteNode, DestroyUser, LinkUsers, MoveNode, RefreshTokenRow, Refusal, RefusalCode,
+    SetUserSuspended, UserLink,
+};
+use hydrascale_types::UserId;
+
+use super::provider::apply::check_account;
+use crate::apply::result::{OpResult, done, invalid, refuse};
+use crate::apply::txn::Txn;
+use crate::{State, SuspendedBy, User, names, reason};
+
+/// Maximum number of links in a command: each can move nodes, with rows of some KiB.
+pub const LINKS_MAX: usize = 250;
+
+impl State {
+    /// Returns the user who has the e-mail address that the provider has sent for `user`, or the local
+    /// user who has the name. The two are probably one person.
+    pub fn namesake(&self, user: &User) -> Option<&User> {
+        if user.claimed_email.is_empty() && user.claimed_name.is_empty() {
+            return None;
+        }
+        let has = |other: &User, text: &str| {
+            let mut names = [&other.name, &other.email].into_iter();
+            !text.is_empty() && names.any(|name| name.eq_ignore_ascii_case(text))
+        };
+        let found = self.users().find(|other| {
+            has(other, &user.claimed_email)
+                || other.provider.is_empty() && has(other, &user.claimed_name)
+        });
+        found.map(AsRef::as_ref)
+    }
+
+    /// Returns the only user who waits for the issuer of an account, and has its e-mail address.
+    pub(crate) fn user_awaiting(&self, provider_id: &str, email: &str) -> Option<&User> {
+        let (issuer, _) = provider_id.rsplit_once('/').filter(|_| !email.is_empty())?;
+        let waiting = self.users().filter(|user| !user.awaited_issuer.is_empty());
+        let mut found = waiting
+            .filter(|user| user.awaited_issuer == issuer && user.email.eq_ignore_ascii_case(email));
+        let first = found.next().filter(|_| found.next().is_none());
+        first.map(AsRef::as_ref)
+    }
+
+    /// Checks that a link can be made.
+    ///
+    /// # Errors
+    /// The account is invalid or barred, or its present user cannot be deleted without a decision.
+    pub fn check_link(&self, user: &User, link: &UserLink) -> Result<(), Refusal> {
+        let unable = |reason| Err(refuse(RefusalCode::Precondition, reason));
+        if link.provider_id.is_empty() {
+            names::check_text(&link.issuer)?;
+            return match !link.issuer.is_empty() && user.email.is_empty() {
+                true => unable(reason::link_without_email()),
+                false => Ok(()),
+            };
+        }
+        check_account(self, &link.provider_id)?;
+        let holder = self.user_by_provider_id(&link.provider_id);
+        let Some(holder) = holder.filter(|holder| holder.id != user.id) else {
+            return Ok(());
+        };
+        if !holder.is_confirmed() {
+            return unable(reason::link_target_suspended(holder.id));
+        }
+        // Off-boarding would no longer find these.
+        match self.leftovers(holder.id).iter().find(|leftover| !leftover.is_personal) {
+            Some(leftover) => unable(reason::link_target_has_created(holder.id, &leftover.entity)),
+            None => Ok(()),
+        }
+    }
+}
+
+impl Txn<'_> {
+    pub(crate) fn link_users(&mut self, op: &LinkUsers) -> OpResult {
+        if op.links.len() > LINKS_MAX {
+            return Err(invalid(reason::too_many_links(LINKS_MAX)));
+        }
+        op.links.iter().try_for_each(|link| self.link_user(link))?;
+        Ok(done(op.links.len() as u64))
+    }
+
+    fn link_user(&mut self, link: &UserLink) -> Result<(), Refusal> {
+        let user = self.existing_user(UserId(link.user_id))?;
+        self.state.check_link(&user, link)?;
+        // A login at the next provider would lift a suspension by the former one.
+        let has_target = !link.provider_id.is_empty() || !link.issuer.is_empty();
+        if has_target && user.is_suspended() && !user.is_signed_out() {
+            self.set_user_suspended(&SetUserSuspended {
+                user_id: link.user_id,
+                by: SuspendedBy::Admin.into(),
+                suspended: true,
+            })?;
+        }
+        let mut user = self.existing_user(user.id)?;
+        if link.provider_id.is_empty() {
+            user.awaited_issuer.clone_from(&link.issuer);
+        } else if link.provider_id != user.provider_id {
+            user = self.with_account(user, &link.provider_id)?;
+            if let Some(holder) = self.state.user_by_provider_id(&link.provider_id).cloned() {
+                self.absorb(&mut user, &holder)?;
+            }
+        }
+        self.put_changed_user(user);
+        Ok(())
+    }
+
+    /// Returns a user with another account, and deletes what belongs to the former one.
+    pub(crate) fn with_account(&mut self, user: User, provider_id: &str) -> Result<User, Refusal> {
+        if !user.provider_id.is_empty() {
+            self.cancel_sign_ins(&user);
+        }
+        self.delete_refresh_token(user.id);
+        self.delete_logins(&user.provider_id);
+        // Whoever has one of these would get the role and the groups of the new account.
+        for key in self.state.keys_acting_as(user.id, self.now()) {
+            self.revoke_entity(&key)?;
+        }
+        Ok(User {
+            provider: "oidc".to_owned(),
+            provider_id: provider_id.to_owned(),
+            imported: false,
+            awaited_issuer: String::new(),
+            is_linked: true,
+            ..user
+        })
+    }
+
+    /// Deletes the user that a login has created for the account, and gives its nodes to `user`.
+    fn absorb(&mut self, user: &mut User, holder: &User) -> Result<(), Refusal> {
+        for node in Vec::from_iter(self.state.nodes_by_user(holder.id).cloned()) {
+            // The client now uses the keys of the later login.
+            let former = self.state.node_by_machine_and_user(node.machine_key, Some(user.id));
+            if let Some(node_id) = former.map(|former| former.id.0) {
+                self.delete_node(&DeleteNode { node_id })?;
+            }
+            let node_id = node.id.0;
+            let user_id = user.id.0;
+            self.move_node(&MoveNode { node_id, user_id })?;
+        }
+        if let Some(row) = self.state.refresh_token(holder.id).cloned() {
+            let user_id = user.id.0;
+            self.put(RefreshTokenRow { user_id, ..row });
+        }
+        user.groups.clone_from(&holder.groups);
+        if user.email.is_empty() {
+            user.email.clone_from(&holder.email);
+        }
+        // Without its account, the deletion leaves the account's SCIM login.
+        self.put_user_row(User { provider_id: String::new(), ..holder.clone() });
+        let user_id = holder.id.0;
+        self.destroy_user(&DestroyUser { user_id }).map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_proto::state::v1::{CreatePreAuthKey, SyncUser};
+    use hydrascale_types::NodeId;
+
+    use super::*;
+    use crate::testing::{Tailnet, auth_key, done_id, op};
+
+    const OLD: &str = "https://old.example";
+    const NEW: &str = "https://new.example";
+
+    fn login(net: &mut Tailnet, issuer: &str, name: &str, email: &str) -> u64 {
+        done_id(&net.ok(SyncUser {
+            provider_id: format!("{issuer}/{name}"),
+            name: name.to_owned(),
+            email: email.to_owned(),
+            ..SyncUser::default()
+        }))
+    }
+
+    fn link(user_id: u64, provider_id: &str, issuer: &str) -> LinkUsers {
+        let provider_id = provider_id.to_owned();
+        let issuer = issuer.to_owned();
+        let links = vec![UserLink { user_id, provider_id, issuer }];
+        LinkUsers { links }
+    }
+
+    #[test]
+    fn only_the_awaited_issuer_and_the_own_address_get_a_user() {
+        let mut net = Tailnet::builder().build();
+        let ann = login(&mut net, OLD, "ann", "ann@example.com");
+        net.ok(link(ann, "", NEW));
+        assert_ne!(login(&mut net, "https://other.example", "a", "ann@example.com"), ann);
+        assert_ne!(login(&mut net, NEW, "ann", ""), ann);
+        assert_eq!(login(&mut net, NEW, "a.smith", "Ann@example.com"), ann);
+        assert_ne!(login(&mut net, NEW, "second", "ann@example.com"), ann);
+        assert_ne!(login(&mut net, OLD, "ann", "ann@example.com"), ann);
+    }
+
+    #[test]
+    fn a_user_made_beforehand_gets_the_nodes_of_the_nameless_one() {
+        let mut net = Tailnet::builder().user("ann").user("bob").nodes(1).build();
+        let nameless = login(&mut net, NEW, "ann", "ann@example.com");
+        net.ok(MoveNode { node_id: 1, user_id: nameless });
+        let namesake = net.state.namesake(net.state.user(UserId(nameless)).unwrap());
+        assert_eq!(namesake.unwrap().name, "ann");
+        net.ok(link(1, &format!("{NEW}/ann"), ""));
+        assert!(net.state.user(UserId(nameless)).is_none());
+        assert_eq!(net.state.node(NodeId(1)).unwrap().user_id, Some(UserId(1)));
+        assert_eq!(login(&mut net, NEW, "ann", "ann@example.com"), 1);
+        assert_eq!(net.state.user(UserId(1)).unwrap().name, "ann");
+    }
+
+    #[test]
+    fn a_link_lifts_no_suspension() {
+        let mut net = Tailnet::builder().user("bob").build();
+        let ann = login(&mut net, OLD, "ann", "ann@example.com");
+        net.ok(SetUserSuspended { user_id: ann, by: SuspendedBy::Scim.into(), suspended: true });
+        net.ok(link(ann, "", NEW));
+        let user = net.state.user(UserId(ann)).unwrap();
+        assert!(user.suspended_by.contains(&SuspendedBy::Admin));
+        let eve = login(&mut net, NEW, "eve", "");
+        net.ok(op::suspend(eve, true));
+        let bob = net.state.user(UserId(1)).unwrap();
+        let link = link(1, &format!("{NEW}/eve"), "");
+        assert!(net.state.check_link(bob, &link.links[0]).is_err());
+    }
+
+    #[test]
+    fn no_key_from_before_a_link_acts_as_the_new_account() {
+        for (account, issuer) in [(format!("{NEW}/ann"), ""), (String::new(), NEW)] {
+            let mut net = Tailnet::new();
+            let ann = login(&mut net, OLD, "ann", "ann@example.com");
+            net.ok(op::api_key(1, Some(ann), &[]));
+            net.ok(auth_key("personal", ann));
+            net.ok(CreatePreAuthKey { tags: op::owned(&["tag:ci"]), ..auth_key("tagged", ann) });
+            assert_eq!(net.state.keys_acting_as(UserId(ann), net.now).len(), 2);
+            net.ok(link(ann, &account, issuer));
+            assert_eq!(login(&mut net, NEW, "ann", "ann@example.com"), ann);
+            assert_eq!(net.state.keys_acting_as(UserId(ann), net.now), []);
+            assert!(!net.state.pre_auth_key(2).unwrap().revoked);
+        }
+    }
+}

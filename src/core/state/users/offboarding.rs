@@ -1,0 +1,211 @@
+//! Commands that revoke what a stolen credential or a person has created.
+
+use std::collections::BTreeSet;
+
+use hydrascale_machine::{Bug, is_planted};
+use hydrascale_proto::state::v1::{
+    ConfirmSecret, DecideServiceHost, DeleteNode, DeleteOauthClient, DeleteWebhook, ExpireApiKey,
+    ExpirePreAuthKey, OffboardUser, Refusal, RefusalCode, RevokeNodeApproval, RevokeStolen,
+    SetApprovedRoutes, SetUserSuspended,
+};
+use hydrascale_types::{NodeId, UserId};
+
+use crate::apply::result::{OpResult, done, forbidden, invalid, refuse};
+use crate::apply::txn::Txn;
+use crate::{Approval, Entity, Leftover, PreAuthKey, State, SuspendedBy, reason};
+
+/// Entry of [`OffboardUser::end`] and [`OffboardUser::hand_over`] that stands for every entity.
+const ALL: &str = "all";
+/// Entry that stands for the nodes without tags that belong to other users, and for the approvals
+/// that gave such a node its user or its address.
+const USER_NODE: &str = "user-node";
+
+impl State {
+    /// Returns the kind by which an off-boarding decides about an entity.
+    pub fn kind_of_leftover(&self, entity: &Entity) -> &'static str {
+        let has_user = matches!(entity, Entity::Node(id) | Entity::Approval(id, Approval::Identity)
+            if self.node(*id).is_some_and(|node| !node.is_tagged()));
+        if has_user { USER_NODE } else { entity.kind() }
+    }
+}
+
+impl Txn<'_> {
+    pub(crate) fn revoke_stolen(&mut self, op: &RevokeStolen) -> OpResult {
+        let stolen = self.known_credential(&op.credential)?;
+        let mut entities = self.state.descendants(&stolen);
+        entities.retain(|entity| op.with_nodes || entity.is_credential());
+        // The rows of the descendants keep that of the credential.
+        for entity in std::iter::once(&stolen).chain(&entities) {
+            self.revoke_entity(entity)?;
+        }
+        Ok(done(0))
+    }
+
+    pub(crate) fn confirm_secret(&mut self, op: &ConfirmSecret) -> OpResult {
+        let entity = self.known_credential(&op.credential)?;
+        if !self.state.exposed_secrets(self.now()).any(|secret| secret.0 == entity) {
+            let reason = reason::secret_not_exposed(&entity);
+            return Err(refuse(RefusalCode::Precondition, reason));
+        }
+        if (self.caller_entity()).is_some_and(|caller| self.state.descends_from(caller, &entity)) {
+            return Err(forbidden(reason::secret_confirms_itself(&entity)));
+        }
+        self.touch(|| entity.clone());
+        self.edit_creation(&entity, |row| row.seen_by_id = None);
+        Ok(done(0))
+    }
+
+    fn known_credential(&self, text: &str) -> Result<Entity, Refusal> {
+        let entity = text
+            .parse()
+            .ok()
+            .filter(Entity::is_credential)
+            .ok_or_else(|| invalid(reason::entity_invalid()))?;
+        match self.state.creation(&entity) {
+            Some(_) => Ok(entity),
+            None => Err(refuse(RefusalCode::NotFound, reason::credential_not_found(entity.kind()))),
+        }
+    }
+
+    pub(crate) fn offboard_user(&mut self, op: &OffboardUser) -> OpResult {
+        let user = self.existing_user(UserId(op.user_id))?.id;
+        let leftovers = self.state.leftovers(user);
+        self.check_offboarding(op, &leftovers)?;
+        self.set_user_suspended(&SetUserSuspended {
+            user_id: user.0,
+            by: SuspendedBy::Admin.into(),
+            suspended: true,
+        })?;
+        let mut kept = BTreeSet::new();
+        let mut revoked = Vec::new();
+        for leftover in leftovers {
+            let entity = leftover.entity;
+            let is_covered = leftover.through.is_some_and(|client| kept.contains(&client));
+            let has_choice = !leftover.is_personal && self.state.is_active(&entity, self.now());
+            let is_named = op.end.contains(&entity.to_string());
+            match is_kept(op, &entity, self.state.kind_of_leftover(&entity)) {
+                _ if is_covered && !is_named && !leftover.is_personal => {}
+                Some(true) if has_choice => {
+                    self.hand_over(&entity, op.successor_id);
+                    kept.insert(entity);
+                }
+                None if has_choice => {
+                    let reason =
+                        reason::leftover_undecided(&entity, self.state.kind_of_leftover(&entity));
+                    return Err(refuse(RefusalCode::Precondition, reason));
+                }
+                Some(_) | None => revoked.push(entity),
+            }
+        }
+        revoked.iter().try_for_each(|entity| self.revoke_entity(entity))?;
+        Ok(done(user.0))
+    }
+
+    /// Refuses a successor who cannot take over, and decisions that are mistyped or contradictory.
+    fn check_offboarding(&self, op: &OffboardUser, leftovers: &[Leftover]) -> Result<(), Refusal> {
+        if let Some(id) = op.successor_id.map(UserId)
+            && (self.existing_user(id)?.is_suspended() || id.0 == op.user_id)
+        {
+            return Err(invalid(reason::successor_invalid(id)));
+        }
+        let personal = |leftover: &Leftover| (leftover.entity.to_string(), leftover.is_personal);
+        let known: std::collections::BTreeMap<_, _> = leftovers.iter().map(personal).collect();
+        let revoked: BTreeSet<&String> = op.end.iter().collect();
+        for text in op.end.iter().chain(&op.hand_over) {
+            if ![ALL, USER_NODE].contains(&text.as_str())
+                && !Entity::KINDS.contains(&text.as_str())
+                && !known.contains_key(text)
+            {
+                return Err(invalid(reason::leftover_unknown(format_args!("{text:.24}"))));
+            }
+        }
+        let is_wrong = |text: &&String| revoked.contains(text) || known.get(*text) == Some(&true);
+        match op.hand_over.iter().find(is_wrong) {
+            Some(text) => Err(invalid(reason::leftover_must_end(text))),
+            None => Ok(()),
+        }
+    }
+
+    fn hand_over(&mut self, entity: &Entity, successor: Option<u64>) {
+        self.touch(|| entity.clone());
+        self.edit_creation(entity, |row| (row.person_id, row.handed_over) = (successor, true));
+        // The user of a tagged key is its creator, with whom it would stop.
+        if let Entity::AuthKey(id) = entity
+            && let Some(key) = self.state.pre_auth_key(*id).filter(|key| key.is_tagged())
+        {
+            let key = PreAuthKey::clone(key);
+            self.put(PreAuthKey { user_id: None, ..key });
+        }
+    }
+
+    /// Revokes an entity for good, unless it is gone. Keys stay in their lists, as revoked.
+    pub(crate) fn revoke_entity(&mut self, entity: &Entity) -> Result<(), Refusal> {
+        if self.state.name_of(entity).is_none() {
+            return Ok(());
+        }
+        self.touch(|| entity.clone());
+        let revoked = match entity.clone() {
+            Entity::ApiKey(key_id) => self.expire_api_key(&ExpireApiKey { key_id }),
+            Entity::AuthKey(key_id) => {
+                self.expire_pre_auth_key(&ExpirePreAuthKey { key_id, revoke: true })
+            }
+            Entity::Client(id) => self.delete_oauth_client(&DeleteOauthClient { id }),
+            Entity::Webhook(id) => self.delete_webhook(&DeleteWebhook { id }),
+            Entity::JoinToken(_) => {
+                self.edit_creation(entity, |row| row.ended = true);
+                Ok(done(0))
+            }
+            Entity::Node(id) => self.delete_node(&DeleteNode { node_id: id.0 }),
+            Entity::Approval(id, approval) => self.withdraw(id.0, approval),
+            Entity::User(_) => Ok(done(0)),
+        };
+        revoked.map(drop)
+    }
+
+    fn withdraw(&mut self, node_id: u64, approval: Approval) -> OpResult {
+        match approval {
+            Approval::Attributes => {
+                let mut node = self.existing_node(NodeId(node_id))?;
+                node.attributes = node.attributes.reported();
+                self.put_node(node);
+                Ok(done(node_id))
+            }
+            Approval::Device => self.revoke_node_approval(&RevokeNodeApproval { node_id }),
+            // What the node had before is not stored, so an administrator must look at it.
+            Approval::Identity => {
+                let identity = Entity::Approval(NodeId(node_id), Approval::Identity);
+                self.edit_creation(&identity, |row| row.ended = true);
+                self.forget(identity);
+                self.revoke_node_approval(&RevokeNodeApproval { node_id })
+            }
+            Approval::Routes => self.set_approved_routes(&SetApprovedRoutes {
+                node_id,
+                routes: Vec::new(),
+                keep: None,
+            }),
+            Approval::Host(name) => {
+                self.decide_service_host(&DecideServiceHost { name, node_id, approved: None })
+            }
+        }
+    }
+}
+
+/// Returns true if the entity is handed over, and false if it is revoked; `None` without a
+/// decision.
+///
+/// A node of another user can be the off-boarded user's own machine, or that user's laptop. If
+/// other nodes or approvals are handed over by their kind, it needs a decision of its own.
+fn is_kept(op: &OffboardUser, entity: &Entity, kind: &str) -> Option<bool> {
+    let mut texts = vec![entity.to_string(), kind.to_owned()];
+    let needs_own = kind == USER_NODE && op.hand_over.iter().any(|listed| listed == entity.kind());
+    if !needs_own || is_planted(Bug::UserNodeKept) {
+        texts.extend([entity.kind().to_owned(), ALL.to_owned()]);
+    }
+    texts.iter().find_map(|text| {
+        let is_kept = op.hand_over.contains(text);
+        (is_kept || op.end.contains(text)).then_some(is_kept)
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,271 @@
+//! Users of identity providers: their profiles and groups.
+
+use std::collections::BTreeSet;
+
+use hydrascale_proto::state::v1::{Refusal, RefusalCode, SyncUser};
+use hydrascale_types::UserId;
+
+use crate::apply::result::{OpResult, done, invalid, refuse};
+use crate::apply::txn::Txn;
+use crate::{Entity, Name, State, USER_GROUPS_MAX, User, UserRole, names, reason};
+
+/// Maximum length of a provider ID: an issuer, and a subject of 255 bytes that are all escaped.
+pub(crate) const PROVIDER_ID_BYTES_MAX: usize = 1024;
+
+impl Txn<'_> {
+    pub(crate) fn sync_user(&mut self, op: &SyncUser) -> OpResult {
+        let role = op
+            .role
+            .map(UserRole::try_from)
+            .transpose()
+            .map_err(|_| invalid(reason::role_unknown()))?;
+        let old = match self.state.user_by_provider_id(&op.provider_id) {
+            Some(user) => (**user).clone(),
+            None => self.user_for_first_login(op)?,
+        };
+        let email = self.claim(&old, &old.email, &op.email, is_email(&op.email));
+        // Users often choose their name themselves, and a policy would take it for an address.
+        let is_name = names::check_user_name(&op.name).is_ok()
+            && (!op.name.contains('@') || op.name.eq_ignore_ascii_case(&email));
+        let picture_url = names::check_text(&op.picture_url).map(|()| op.picture_url.clone());
+        let name = self.claim(&old, &old.name, &op.name, is_name);
+        let name = self.kept_name(&old, &old.name, name);
+        let email = self.kept_name(&old, &old.email, email);
+        let claimed =
+            |wanted: &str, is_refused: bool| if is_refused { wanted } else { "" }.to_owned();
+        let user = User {
+            claimed_name: claimed(&op.name, name.is_empty() && is_name),
+            claimed_email: claimed(&op.email, email.is_empty() && is_email(&op.email)),
+            name,
+            email,
+            display_name: names::stored_hostname(&op.display_name),
+            picture_url: picture_url.unwrap_or_default(),
+            groups: stored_groups(&op.groups),
+            role: role.unwrap_or(old.role),
+            imported: false,
+            ..old
+        };
+        if op.scim_provider.is_some() {
+            return self.put_confirmed_user(user, op);
+        }
+        Ok(done(self.put_changed_user(user)))
+    }
+
+    /// Stores a user unless it is unchanged, and returns its ID.
+    pub(crate) fn put_changed_user(&mut self, user: User) -> u64 {
+        let id = user.id;
+        self.touch(|| Entity::User(id));
+        if self.state.user(id).is_none_or(|old| **old != user) {
+            self.put_user(user);
+        }
+        id.0
+    }
+
+    /// Returns the imported, linked or new user for a provider ID that no user has.
+    fn user_for_first_login(&mut self, op: &SyncUser) -> Result<User, Refusal> {
+        let provider_id = op.provider_id.as_str();
+        check_account(&self.state, provider_id)?;
+        if let Some(user) = self.state.imported_user(provider_id, &op.email).cloned() {
+            return Ok(User { provider_id: provider_id.to_owned(), ..user });
+        }
+        if let Some(user) = self.state.user_awaiting(provider_id, &op.email).cloned() {
+            return self.with_account(user, provider_id);
+        }
+        let id = self.with_tailnet(|tailnet| {
+            tailnet.last_user_id += 1;
+            UserId(tailnet.last_user_id)
+        })?;
+        Ok(User {
+            id,
+            provider: "oidc".to_owned(),
+            provider_id: provider_id.to_owned(),
+            created_at: self.now(),
+            ..User::default()
+        })
+    }
+
+    /// Returns the new value of a name or an e-mail address; empty if the user cannot have the
+    /// wanted one. Policies match both, so a value stays with the user who had it first.
+    fn claim(&self, user: &User, current: &str, wanted: &str, is_valid: bool) -> String {
+        let others = self.state.users().filter(|other| other.id != user.id);
+        let mut taken = others.flat_map(|other| [&other.name, &other.email]);
+        // A name that nobody has held goes to its first login, also if the policy uses it.
+        let name = Name::user(wanted);
+        let is_open =
+            self.state.reservation(&name).is_none() || self.state.is_open_to(&name, || user.into());
+        if wanted == current
+            || is_valid && is_open && !taken.any(|other| other.eq_ignore_ascii_case(wanted))
+        {
+            wanted.to_owned()
+        } else {
+            String::new()
+        }
+    }
+
+    /// Returns the name or e-mail address that a user has after the provider has sent `new`. A linked
+    /// user keeps the current one while the policy uses it: the next provider may have other names.
+    fn kept_name(&self, user: &User, current: &str, new: String) -> String {
+        let is_used = !self.state.has_policy_references()
+            || self.state.references_to(&Name::user(current)).any();
+        match user.is_linked && !current.is_empty() && (is_used || new.is_empty()) {
+            true => current.to_owned(),
+            false => new,
+        }
+    }
+}
+
+/// Refuses a provider ID that is malformed, or whose user was suspended and removed.
+pub(crate) fn check_account(state: &State, provider_id: &str) -> Result<(), Refusal> {
+    let has_subject = provider_id.contains('/') && !provider_id.ends_with('/');
+    let is_printable = provider_id.bytes().all(|byte| byte.is_ascii_graphic());
+    if !has_subject || !is_printable || provider_id.len() > PROVIDER_ID_BYTES_MAX {
+        return Err(invalid(reason::provider_id_invalid(PROVIDER_ID_BYTES_MAX)));
+    }
+    match state.reservation(&Name::Account(provider_id.to_owned())) {
+        Some(_) => Err(refuse(RefusalCode::Precondition, reason::account_removed())),
+        None => Ok(()),
+    }
+}
+
+/// Returns true for an address that a policy cannot take for a user name, a provider ID or, after
+/// conversion to lower case, an address in another domain.
+fn is_email(text: &str) -> bool {
+    let (local, domain) = text.split_once('@').unwrap_or_default();
+    let is_domain = !domain.is_empty() && domain.is_ascii() && !domain.contains('@');
+    is_domain && !local.is_empty() && !text.contains([':', ' ']) && names::check_text(text).is_ok()
+}
+
+/// Returns the groups without those that are too long, not printable or too many. Groups only give
+/// access, so it is safe to ignore one, whereas a refusal would keep the user's former groups.
+pub(crate) fn stored_groups(groups: &[String]) -> BTreeSet<String> {
+    let is_valid =
+        |group: &&String| group.len() <= names::MAX_TEXT_BYTES && !group.contains(char::is_control);
+    let sorted: BTreeSet<&String> = groups.iter().filter(is_valid).collect();
+    sorted.into_iter().take(USER_GROUPS_MAX).cloned().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_proto::state::v1::{CreateUser, RefusalCode};
+
+    use super::*;
+    use crate::provider_id;
+    use crate::testing::{Tailnet, done_id, refusal};
+
+    fn profile(subject: &str, name: &str, email: &str) -> SyncUser {
+        SyncUser {
+            provider_id: provider_id("https://idp", subject),
+            name: name.into(),
+            email: email.into(),
+            ..SyncUser::default()
+        }
+    }
+
+    fn sync(net: &mut Tailnet, op: SyncUser) -> User {
+        let id = UserId(done_id(&net.ok(op)));
+        (**net.state.user(id).unwrap()).clone()
+    }
+
+    #[test]
+    fn the_profile_follows_the_provider_and_an_equal_one_writes_nothing() {
+        let mut net = Tailnet::new();
+        let mut first = profile("1", "alice", "alice@a.org");
+        first.set_role(UserRole::Admin);
+        let id = sync(&mut net, first).id;
+        let renamed = profile("1", "al@a.org", "al@a.org");
+        let user = sync(&mut net, renamed.clone());
+        assert_eq!((user.id, user.role), (id, UserRole::Admin));
+        assert_eq!([user.name, user.email], ["al@a.org"; 2]);
+        assert!(net.ok(renamed).writes.is_empty());
+        let refused = net.apply(profile("", "bob", ""));
+        assert_eq!(refusal(&refused).0, RefusalCode::Invalid);
+    }
+
+    #[test]
+    fn a_user_cannot_take_a_name_by_which_a_policy_may_mean_another() {
+        let mut net = Tailnet::new();
+        net.create_user("bob");
+        sync(&mut net, profile("1", "alice", "alice@a.org"));
+        for (name, email) in [
+            ("alice", "alice@a.org"),
+            ("Bob", "alice@A.org"),
+            ("alice@a.org", "bob"),
+            ("future@a.org", "future"),
+            ("1", "https://idp/future@a.org"),
+        ] {
+            let user = sync(&mut net, profile("2", name, email));
+            assert_eq!([user.name, user.email], [""; 2]);
+        }
+    }
+
+    #[test]
+    fn an_imported_user_is_found_and_keeps_a_shared_name() {
+        let mut net = Tailnet::new();
+        net.create_user("al@a.org");
+        net.ok(CreateUser {
+            name: "al@a.org".into(),
+            provider: "oidc".into(),
+            provider_id: "https://idp/1".into(),
+            ..CreateUser::default()
+        });
+        let user = sync(&mut net, profile("1", "al@a.org", ""));
+        assert_eq!((user.id.0, user.name.as_str()), (2, "al@a.org"));
+    }
+
+    fn with_imported(provider_id: &str, email: &str) -> Tailnet {
+        let mut net = Tailnet::new();
+        net.ok(CreateUser {
+            provider: "oidc".into(),
+            provider_id: provider_id.into(),
+            email: email.into(),
+            ..CreateUser::default()
+        });
+        net
+    }
+
+    #[test]
+    fn an_imported_user_with_url_characters_in_the_subject_is_found() {
+        for (subject, stored, email) in [
+            ("k/9+Q=", "https://idp/k/9+Q=", ""),
+            ("u#EXT#@a", "https://idp/u#EXT%23@a", ""),
+            ("u#EXT#@a", "https://idp/u%23EXT%23@a", ""),
+            ("a?b c", "https://idp/a?b c", ""),
+            ("/k//9", "https://idp/k/9", "al@a.org"),
+            ("http://a/7", "https://idp/http:/a/7", "al@a.org"),
+            ("50%", "https:/idp/50%", "al@a.org"),
+            ("a%40b", "https://idp/a%40b", "al@a.org"),
+        ] {
+            let mut net = with_imported(stored, email);
+            for email in ["al@a.org", "new@a.org"] {
+                let user = sync(&mut net, profile(subject, "al", email));
+                assert_eq!(user.id.0, 1, "{subject}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_similar_subject_does_not_take_over_a_user() {
+        for subject in ["al/", "/al", "%61l", "al "] {
+            for (stored, claimed) in [("", ""), ("al@a.org", ""), ("al@a.org", "eve@a.org")] {
+                let mut net = with_imported("https://idp/al", stored);
+                assert_eq!(sync(&mut net, profile(subject, "al", claimed)).id.0, 2);
+            }
+            let mut net = with_imported("https://idp/al", "al@a.org");
+            sync(&mut net, profile("al", "al", "al@a.org"));
+            assert_eq!(sync(&mut net, profile(subject, "al", "al@a.org")).id.0, 2);
+        }
+    }
+
+    #[test]
+    fn an_oversized_profile_is_cut_and_not_refused() {
+        let mut op = profile("1", "alice", "");
+        op.display_name = "Alice \"Al\"\n".into();
+        op.picture_url = "x".repeat(300);
+        op.groups = (0..600).map(|number| format!("g{number}@idp")).collect();
+        op.groups.extend(["a".repeat(300), "a\n@idp".into()]);
+        let user = sync(&mut Tailnet::new(), op);
+        assert_eq!([user.display_name, user.picture_url], ["Alice Al", ""]);
+        assert_eq!(user.groups.len(), USER_GROUPS_MAX);
+        assert_eq!(user.groups.first().unwrap(), "g0@idp");
+    }
+}
