@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hydrascale_cluster::encryption::{decrypt, encrypt};
+use hydrascale_cluster::secrets::encryption::{decrypt, encrypt};
 use hydrascale_cluster::{Cluster, unseal_noise_key};
 use hydrascale_net::certificate::parse_chain;
 use hydrascale_proto::state::v1::{AcmeCertificate, AcmeSettings};

@@ -1,11 +1,14 @@
 //! Proposals that are recorded in the audit log.
 
+pub(crate) mod event;
+pub(crate) mod queue;
+
 use std::time::Duration;
 
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 
-use super::audit_event::AuditEvent;
+use self::event::AuditEvent;
 use super::error::ProposeError;
 use super::handle::Cluster;
 

@@ -1,13 +1,12 @@
 //! Proposals on behalf of a caller.
 
-use hydrascale_proto::state::v1::Caller;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{Done, TagGrant};
+use hydrascale_proto::state::v1::{Caller, Done, TagGrant};
 use hydrascale_state::{Authority, State, is_policy_changed};
 
-use super::audit_event::AuditEvent;
 use super::error::ProposeError;
 use super::handle::Cluster;
+use crate::audit::event::AuditEvent;
 
 /// Number of proposals of one command while the policy changes, as when Terraform sets the policy
 /// and creates keys at the same time.

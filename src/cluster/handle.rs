@@ -19,23 +19,23 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::additional::Additional;
-use super::audit_queue::AuditQueues;
-use super::catch_up::CaughtUp;
-use super::change_rate::ChangeRate;
 use super::conflicts::Conflicts;
 use super::consensus::Consensus;
 use super::error::{ProposeError, ReadError};
 use super::freshness::Freshness;
-use super::hash_queue::HashQueue;
-use super::history::History;
-use super::join_settings::JoinSettings;
-use super::key_uses::KeyUses;
 use super::machine::Machine;
 use super::metrics::ClusterMetrics;
 use super::policy::PolicyReader;
 use super::proposals::Proposals;
 use super::soft::SoftState;
 use super::view::{Applied, View};
+use crate::audit::queue::AuditQueues;
+use crate::lifecycle::catch_up::CaughtUp;
+use crate::proposals::change_rate::ChangeRate;
+use crate::report::history::History;
+use crate::report::join_settings::JoinSettings;
+use crate::secrets::hash_queue::HashQueue;
+use crate::secrets::key_uses::KeyUses;
 
 /// Handle to one tailnet of the cluster, from this replica. Cloning is cheap. Only the handle of the
 /// first tailnet can administer the cluster, and open the handles of additional tailnets.

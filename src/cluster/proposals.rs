@@ -1,6 +1,10 @@
 //! Batches proposals: while earlier entries are in flight, new proposals queue up and share one log
 //! entry. Each [`Queue`] is batched separately, so that a revocation never waits for a storm of clients.
 
+pub(crate) mod change_rate;
+#[cfg(test)]
+mod concurrent_tests;
+
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,6 +1,15 @@
 //! Cluster report for operators: the consensus status, joined with the data that the replicas have
 //! announced.
 
+pub(crate) mod alarms;
+pub(crate) mod config;
+pub(crate) mod health;
+pub(crate) mod history;
+pub(crate) mod join_settings;
+pub(crate) mod repairs;
+pub(crate) mod rights;
+mod shields;
+
 use hydrascale_api_types::cluster::{AnnouncedStatus, ClusterReport, MemberReport};
 use hydrascale_policy::attribute_warning;
 use hydrascale_raft::{Levels, MemberStatus, Status, sealed_under};
@@ -8,14 +17,11 @@ use hydrascale_state::{AttributeKind, State};
 use hydrascale_tailnets::Tailnets;
 use hydrascale_types::{Finding, FindingCode, ReplicaId, Timestamp};
 
-use super::alarms::alarm_findings;
-use super::config_report::Configs;
+use self::alarms::alarm_findings;
+use self::config::Configs;
 use super::handle::Cluster;
-use super::health;
-use super::rights_report;
-use super::shields_report;
-use super::stopping::count_home_nodes;
-use super::upgrade::upgrade_status;
+use crate::lifecycle::stopping::count_home_nodes;
+use crate::lifecycle::upgrade::upgrade_status;
 
 /// Maximum number of warnings about names of nodes; the next ones appear when these are renamed.
 const NAME_WARNINGS_MAX: usize = 10;
@@ -48,7 +54,7 @@ impl Cluster {
         let mut report = report(status, &tailnets, urgent);
         report.add_findings(self.acme_warnings(state));
         report.add_findings(refused_clients(state, self.now()));
-        report.add_findings(rights_report::warnings(state, self.now()));
+        report.add_findings(rights::warnings(state, self.now()));
         // A replica judges only its file, but the API may have set the key expiry.
         report.add_findings(configs.warnings().into_iter().filter(|finding| {
             finding.code != FindingCode::OidcAccessUnlimited || state.node_expiry().is_none()
@@ -72,7 +78,7 @@ fn report(status: Status, tailnets: &Tailnets, mut findings: Vec<Finding>) -> Cl
     findings.extend(differing_versions(&status.members));
     findings.extend(status.members.iter().filter_map(dead_member));
     findings.extend(failing_routers(state));
-    findings.extend(shields_report::warnings(state));
+    findings.extend(shields::warnings(state));
     findings.extend(duplicated_nodes(state));
     findings.extend(moved_regions(state));
     findings.extend(nested_domain(state));

@@ -19,10 +19,10 @@ use hydrascale_types::NodeId;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::task::JoinSet;
 
-use super::audit_event::AuditEvent;
 use super::error::ProposeError;
 use super::handle::Cluster;
 use super::view::AppliedChange;
+use crate::audit::event::AuditEvent;
 
 /// Interval at which failed proposals are retried.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);

@@ -8,8 +8,8 @@ use hydrascale_proto::state::v1::{ConfigSummary, Settings};
 use hydrascale_state::State;
 use hydrascale_state::settings::{FileSettings, Setting};
 
-use super::config_report::{Configs, digest_of};
 use super::handle::Cluster;
+use crate::report::config::{Configs, digest_of};
 
 /// Configuration file of this replica.
 pub(super) struct File<'a> {

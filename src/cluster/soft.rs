@@ -2,6 +2,8 @@
 //! sent at once if none is in flight; otherwise reports are collected and sent in rounds, the
 //! oldest first.
 
+mod refused_reports;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,9 +17,9 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
+use self::refused_reports::{RefusedReports, merge};
 use super::error::ProposeError;
 use super::proposals::Proposals;
-use super::refused_reports::{RefusedReports, merge};
 use super::view::View;
 
 /// Maximum number of reports sent in one round.

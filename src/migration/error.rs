@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use hydrascale_cluster::encryption::EncryptionError;
+use hydrascale_cluster::secrets::encryption::EncryptionError;
 use hydrascale_cluster::{ProposeError, ReadError};
 use hydrascale_state::ApplyError;
 use hydrascale_state::secret::SecretParseError;

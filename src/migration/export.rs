@@ -5,7 +5,7 @@ use hydrascale_api_types::migration::document::{
     ApiKey, Document, Format, METHODS, NEVER, Node, OauthClient, OauthToken, PreAuthKey, User,
     plaintext_label,
 };
-use hydrascale_cluster::encryption::decrypt;
+use hydrascale_cluster::secrets::encryption::decrypt;
 use hydrascale_proto::state::v1::{OauthClientRow, OauthTokenRow};
 use hydrascale_state::{State, UserRole};
 use hydrascale_types::{MachinePrivateKey, Timestamp};

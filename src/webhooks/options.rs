@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hydrascale_cluster::encryption::EncryptionError;
-use hydrascale_cluster::{NoiseKeyError, NoiseKeySource, encryption};
+use hydrascale_cluster::secrets::encryption;
+use hydrascale_cluster::secrets::encryption::EncryptionError;
+use hydrascale_cluster::{NoiseKeyError, NoiseKeySource};
 use hydrascale_identity::federation::Issuers;
 use hydrascale_proto::state::v1::WebhookRow;
 use hydrascale_state::State;

@@ -7,7 +7,7 @@ use hydrascale_state::PolicyVersion;
 use hydrascale_types::FindingCode;
 
 use super::JobInput;
-use crate::alarms::{Alarm, clear_command};
+use crate::report::alarms::{Alarm, clear_command};
 
 const SUBJECT: &str = "policy in force";
 

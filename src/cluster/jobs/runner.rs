@@ -17,7 +17,8 @@ use tokio::time::{sleep, timeout_at};
 use tracing::Instrument;
 
 use super::{JOBS, Job, JobInput};
-use crate::{AppliedChange, Cluster, ProposeError, alarms};
+use crate::report::alarms;
+use crate::{AppliedChange, Cluster, ProposeError};
 
 /// Pause after a run whose commands did not commit.
 pub(super) const RETRY_DELAY: Duration = Duration::from_secs(2);

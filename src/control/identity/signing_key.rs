@@ -2,7 +2,7 @@
 
 use aws_lc_rs::encoding::AsDer;
 use aws_lc_rs::rsa::{KeyPair, KeySize};
-use hydrascale_cluster::encryption::{decrypt, encrypt};
+use hydrascale_cluster::secrets::encryption::{decrypt, encrypt};
 use hydrascale_proto::state::v1::TokenKey;
 use hydrascale_types::MachinePrivateKey;
 use jsonwebtoken::jwk::{Jwk, PublicKeyUse, ThumbprintHash};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use governor::{DefaultDirectRateLimiter, DefaultKeyedRateLimiter, Quota, RateLimiter};
-use hydrascale_cluster::encryption::{decrypt, encrypt};
+use hydrascale_cluster::secrets::encryption::{decrypt, encrypt};
 use hydrascale_cluster::{Cluster, NoiseKeySource};
 use hydrascale_config::{OidcConfig, ProviderConfig};
 use hydrascale_net::clock::Clock;

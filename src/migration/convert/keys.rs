@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hydrascale_api_types::migration::document::{ApiKey, OauthClient, OauthToken, PreAuthKey};
 use hydrascale_api_types::migration::report::{Kind, Report};
-use hydrascale_cluster::imported_hash::is_supported;
+use hydrascale_cluster::secrets::imported_hash::is_supported;
 use hydrascale_state::rights::Rights;
 use hydrascale_state::secret::{SecretKind, SecretText};
 use hydrascale_state::storable_text;

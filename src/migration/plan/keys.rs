@@ -4,7 +4,7 @@ use hydrascale_api_types::migration::document::{
     ApiKey, NEVER, OauthClient, OauthToken, PreAuthKey, plaintext_label,
 };
 use hydrascale_api_types::migration::report::Kind;
-use hydrascale_cluster::encryption::{decrypt, encrypt};
+use hydrascale_cluster::secrets::encryption::{decrypt, encrypt};
 use hydrascale_proto::state::v1::import_step::Change;
 use hydrascale_proto::state::v1::{OauthClientRow, OauthTokenRow, OriginRow};
 use hydrascale_state::secret::{SecretKind, SecretText, UNVERIFIED};

@@ -8,11 +8,11 @@ use hydrascale_state::settings::FileSettings;
 use hydrascale_types::{Finding, FindingCode, ReplicaId, describe_replicas};
 
 /// Configurations of the members that have announced one.
-pub(super) struct Configs<'a>(pub(super) BTreeMap<ReplicaId, &'a ConfigSummary>);
+pub(crate) struct Configs<'a>(pub(crate) BTreeMap<ReplicaId, &'a ConfigSummary>);
 
 impl<'a> Configs<'a> {
     /// Returns the differences between the replicas, and the warnings of each.
-    pub(super) fn warnings(&self) -> Vec<Finding> {
+    pub(crate) fn warnings(&self) -> Vec<Finding> {
         let mut warnings = self.differences();
         for ((code, problem, remedy), ids) in self.group_by(announced_findings) {
             let line = format!("{}: {problem}", describe_replicas(&ids));
@@ -22,7 +22,7 @@ impl<'a> Configs<'a> {
     }
 
     /// Returns one line for the replicas whose files differ from `in_force` in the same keys.
-    pub(super) fn not_in_force(&self, in_force: &FileSettings) -> Vec<Finding> {
+    pub(crate) fn not_in_force(&self, in_force: &FileSettings) -> Vec<Finding> {
         let in_force = settings_digests(in_force);
         let mut by_keys: BTreeMap<Vec<&str>, Vec<ReplicaId>> = BTreeMap::new();
         for (id, config) in &self.0 {
@@ -44,7 +44,7 @@ impl<'a> Configs<'a> {
         by_keys.into_iter().map(line).collect()
     }
 
-    pub(super) fn notices(&self) -> Vec<String> {
+    pub(crate) fn notices(&self) -> Vec<String> {
         let notices = self.group_by(|config| config.notices.iter().collect());
         notices.iter().map(|(text, ids)| format!("{}: {text}", describe_replicas(ids))).collect()
     }
@@ -67,7 +67,7 @@ impl<'a> Configs<'a> {
     }
 
     /// Returns the groups of replicas with the same value of a key.
-    pub(super) fn groups(&self, key: &str) -> BTreeSet<Vec<ReplicaId>> {
+    pub(crate) fn groups(&self, key: &str) -> BTreeSet<Vec<ReplicaId>> {
         let mut by_digest: BTreeMap<_, Vec<ReplicaId>> = BTreeMap::new();
         for (id, config) in &self.0 {
             let digest = digest_of(config, key);
@@ -108,7 +108,7 @@ fn announced_findings(config: &ConfigSummary) -> Vec<(FindingCode, &str, &str)> 
 }
 
 /// Returns the digest of the value of `key` in a configuration.
-pub(super) fn digest_of<'a>(config: &'a ConfigSummary, key: &str) -> Option<&'a str> {
+pub(crate) fn digest_of<'a>(config: &'a ConfigSummary, key: &str) -> Option<&'a str> {
     let found = config.shared_keys.iter().find(|shared| shared.key == key)?;
     Some(&found.digest)
 }

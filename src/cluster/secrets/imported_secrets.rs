@@ -13,10 +13,10 @@ use hydrascale_state::State;
 use hydrascale_state::secret::SecretText;
 use tokio::time::timeout;
 
-use super::error::ProposeError;
-use super::handle::Cluster;
-use super::metrics::Limit;
-use crate::imported_hash;
+use super::imported_hash;
+use crate::error::ProposeError;
+use crate::handle::Cluster;
+use crate::metrics::Limit;
 
 /// Maximum time for a verification, which is enough for a queue of about 100 credentials.
 const VERIFICATION_WAIT_MAX: Duration = Duration::from_secs(10);

@@ -33,7 +33,7 @@ pub fn raw_noise_key(state: &State) -> Result<MachinePrivateKey, NoiseKeyError> 
 
 /// Returns the cluster's Noise key for the first tailnet. An additional tailnet gets a key that is
 /// derived from it, so that it cannot decrypt or forge what another one has encrypted.
-pub(super) fn key_of_tailnet(state: &State, of_cluster: [u8; 32]) -> MachinePrivateKey {
+pub(crate) fn key_of_tailnet(state: &State, of_cluster: [u8; 32]) -> MachinePrivateKey {
     let own =
         || blake3::keyed_hash(&of_cluster, format!("key of tailnet {}", state.id()).as_bytes());
     MachinePrivateKey::from_bytes(if state.is_first() { of_cluster } else { own().into() })

@@ -10,7 +10,7 @@ use hydrascale_types::{RegionId, ReplicaId};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::timeout;
 
-use super::handle::Cluster;
+use crate::handle::Cluster;
 
 impl Cluster {
     /// Announces that this replica is stopping, so that nodes choose another home relay, and waits
@@ -64,7 +64,7 @@ impl Cluster {
 }
 
 /// Returns the number of online nodes with this home region.
-pub(super) fn count_home_nodes(tailnets: &Tailnets, region: RegionId) -> usize {
+pub(crate) fn count_home_nodes(tailnets: &Tailnets, region: RegionId) -> usize {
     let count =
         |state: &State| state.nodes_by_home(region).filter(|node| state.is_online(node.id)).count();
     tailnets.iter().map(|state| count(state)).sum()

@@ -2,7 +2,7 @@
 
 use hydrascale_types::{RegionId, ReplicaId};
 
-use super::handle::Cluster;
+use crate::handle::Cluster;
 
 /// Configured values that the cluster takes from a replica only once.
 #[derive(Clone, Copy, Debug, Default)]
@@ -20,7 +20,7 @@ impl Cluster {
     }
 
     /// Returns a notice for each such setting of this replica that differs from the value in use.
-    pub(super) fn join_notices(&self) -> Vec<String> {
+    pub(crate) fn join_notices(&self) -> Vec<String> {
         let settings = self.inner.replica.join_settings.get().copied().unwrap_or_default();
         let id = self.replica_id();
         let state = self.state();

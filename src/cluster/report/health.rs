@@ -7,7 +7,7 @@ use hydrascale_types::{Finding, FindingCode};
 const CLOCK_OFFSET_WARNING_MS: u64 = 2000;
 
 /// Returns the warnings, the most urgent first.
-pub(super) fn warnings(status: &Status) -> Vec<Finding> {
+pub(crate) fn warnings(status: &Status) -> Vec<Finding> {
     let checks = [state, fault, link, dir, conflict, clock, round_trip, slow_link, slow_disk, disk];
     let of_members = checks.into_iter().flat_map(|check| {
         let members = status.members.iter();

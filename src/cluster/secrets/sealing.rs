@@ -14,10 +14,10 @@ use hydrascale_raft::{KeyId, SealingKeys, UnsealError, sealed_under};
 use hydrascale_state::State;
 use hydrascale_types::MachinePrivateKey;
 
-use super::consensus::SealingPlan;
-use super::error::ProposeError;
-use super::handle::Cluster;
 use super::noise_key::key_of_tailnet;
+use crate::consensus::SealingPlan;
+use crate::error::ProposeError;
+use crate::handle::Cluster;
 
 /// Context string that binds a sealed Noise key to its use.
 const NOISE_KEY: &str = "hydrascale noise private key";

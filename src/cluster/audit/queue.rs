@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
-use super::metrics::Limit;
-use super::proposals::Proposals;
+use crate::metrics::Limit;
+use crate::proposals::Proposals;
 
 /// Minimum time between two commands; an operator who looks for a refusal waits this long.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -23,14 +23,14 @@ const DETAILS_PER_ACTION_MAX: usize = 16;
 const DETAILS_MAX: usize = 96;
 
 /// Queues of authenticated and of anonymous callers.
-pub(super) struct AuditQueues {
+pub(crate) struct AuditQueues {
     authenticated: Arc<AuditQueue>,
     anonymous: Arc<AuditQueue>,
 }
 
 impl AuditQueues {
     /// Starts the proposing tasks in `tasks`.
-    pub(super) fn spawn(proposals: &Proposals, tasks: &mut JoinSet<()>) -> Self {
+    pub(crate) fn spawn(proposals: &Proposals, tasks: &mut JoinSet<()>) -> Self {
         let [authenticated, anonymous] = [INTERVAL, ANONYMOUS_INTERVAL].map(|interval| {
             let queue = Arc::new(AuditQueue {
                 entries: Mutex::default(),
@@ -43,7 +43,7 @@ impl AuditQueues {
         Self { authenticated, anonymous }
     }
 
-    pub(super) fn push(&self, entry: AuditEntry) {
+    pub(crate) fn push(&self, entry: AuditEntry) {
         if entry.actor.is_empty() {
             self.anonymous.push(entry);
         } else {

@@ -12,8 +12,8 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
-use super::handle::Cluster;
-use super::proposals::Proposals;
+use crate::handle::Cluster;
+use crate::proposals::Proposals;
 
 /// Precision of the stored time: a busy key costs one write in this time.
 const PRECISION: Duration = Duration::from_secs(5 * 60);
@@ -23,14 +23,14 @@ const DELAY: Duration = Duration::from_secs(15);
 const KEYS_MAX: usize = 1024;
 
 #[derive(Debug, Default)]
-pub(super) struct KeyUses {
+pub(crate) struct KeyUses {
     ids: Mutex<BTreeSet<u64>>,
     filled: Notify,
 }
 
 impl KeyUses {
     /// Starts the proposing task in `tasks`.
-    pub(super) fn spawn(proposals: Proposals, tasks: &mut JoinSet<()>) -> Arc<Self> {
+    pub(crate) fn spawn(proposals: Proposals, tasks: &mut JoinSet<()>) -> Arc<Self> {
         let uses = Arc::new(Self::default());
         tasks.spawn(Arc::clone(&uses).run(proposals));
         uses

@@ -6,7 +6,7 @@ use hydrascale_raft::LEVEL_0_2;
 use hydrascale_state::State;
 use hydrascale_types::{Finding, FindingCode};
 
-use super::handle::Cluster;
+use crate::handle::Cluster;
 
 /// Maximum length of the problem of an alarm, in characters. It may quote another server's answer.
 const PROBLEM_CHARS_MAX: usize = 512;
@@ -38,7 +38,7 @@ impl Alarm {
     }
 
     /// Returns the command that raises the alarm at a feature level; `None` if `state` has the alarm.
-    pub(super) fn command(
+    pub(crate) fn command(
         &self,
         subject: &str,
         state: &State,
@@ -60,7 +60,7 @@ impl Alarm {
         (!is_raised).then_some(op)
     }
 
-    pub(super) fn into_finding(self, subject: &str) -> Finding {
+    pub(crate) fn into_finding(self, subject: &str) -> Finding {
         Finding::new(self.code, subject, format!("{subject}: {}", self.problem))
             .with_remedy(self.remedy)
     }
@@ -129,13 +129,13 @@ impl Cluster {
 }
 
 /// Returns the command that clears an alarm; `None` if it is not raised.
-pub(super) fn clear_command(subject: &str, state: &State) -> Option<SetAlarm> {
+pub(crate) fn clear_command(subject: &str, state: &State) -> Option<SetAlarm> {
     let is_raised = state.alarms().any(|(raised, _)| raised == subject);
     is_raised.then(|| SetAlarm { subject: subject.to_owned(), ..SetAlarm::default() })
 }
 
 /// Logs that an alarm is raised or cleared.
-pub(super) fn log(op: &SetAlarm) {
+pub(crate) fn log(op: &SetAlarm) {
     let SetAlarm { subject, text, code, remedy } = op;
     if text.is_empty() {
         tracing::info!(subject, "alarm cleared");

@@ -8,8 +8,8 @@ use hydrascale_state::{Queue, State};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
-use super::error::ProposeError;
-use super::metrics::{ClusterMetrics, Limit};
+use crate::error::ProposeError;
+use crate::metrics::{ClusterMetrics, Limit};
 
 /// Time whose changes can be made at once after a pause.
 const BURST: Duration = Duration::from_secs(2);
@@ -19,14 +19,14 @@ const WAIT_MAX: Duration = Duration::from_secs(2);
 /// Times up to which the quota is used. Registrations have one of their own, so that a storm of them
 /// does not delay a revocation. Reports of nodes have other limits.
 #[derive(Default)]
-pub(super) struct ChangeRate {
+pub(crate) struct ChangeRate {
     administration: Mutex<Option<Instant>>,
     registrations: Mutex<Option<Instant>>,
 }
 
 impl ChangeRate {
     /// Waits until the quota allows a further change.
-    pub(super) async fn admit(
+    pub(crate) async fn admit(
         &self,
         op: &Op,
         state: &State,

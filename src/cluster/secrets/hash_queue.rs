@@ -14,7 +14,7 @@ const PAUSE_FACTOR: u32 = 4;
 
 /// Queue that runs one check at a time.
 #[derive(Default)]
-pub(super) struct HashQueue {
+pub(crate) struct HashQueue {
     /// Locks of the credentials that have requests, by prefix.
     credentials: Mutex<HashMap<String, Arc<Mutex<()>>>>,
     pause_end: Arc<Mutex<Option<Instant>>>,
@@ -22,7 +22,7 @@ pub(super) struct HashQueue {
 
 impl HashQueue {
     /// Waits for earlier requests with the same credential, so that it has one place in the queue.
-    pub(super) async fn lock_credential(&self, prefix: &str) -> OwnedMutexGuard<()> {
+    pub(crate) async fn lock_credential(&self, prefix: &str) -> OwnedMutexGuard<()> {
         let mut locks = self.credentials.lock().await;
         locks.retain(|_, lock| Arc::strong_count(lock) > 1);
         let lock = Arc::clone(locks.entry(prefix.to_owned()).or_default());
@@ -31,7 +31,7 @@ impl HashQueue {
     }
 
     /// Runs a check on a blocking thread. The limits also hold if the caller stops waiting.
-    pub(super) async fn run(
+    pub(crate) async fn run(
         &self,
         check: impl FnOnce() -> bool + Send + 'static,
     ) -> Result<bool, JoinError> {

@@ -10,8 +10,8 @@ use hydrascale_runtime::timers::ticks;
 use hydrascale_types::ReplicaId;
 use tokio::task::JoinSet;
 
-use super::error::ProposeError;
-use super::handle::Cluster;
+use crate::error::ProposeError;
+use crate::handle::Cluster;
 
 /// Interval of the leader's checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);

@@ -16,7 +16,7 @@ use hydrascale_types::ReplicaId;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::handle::Cluster;
+use crate::handle::Cluster;
 
 /// Interval of the checks while no relay has its own address.
 const IDLE_INTERVAL: Duration = Duration::from_secs(5);

@@ -14,7 +14,7 @@ use hydrascale_types::{NodeId, ReplicaId};
 
 /// Refused reports, at most one for each node with a map stream here.
 #[derive(Default)]
-pub(super) struct RefusedReports {
+pub(crate) struct RefusedReports {
     /// Number of map streams of each node on this replica.
     streams: BTreeMap<u64, usize>,
     /// Refused reports with the number of the map stream for which each was refused.
@@ -23,13 +23,13 @@ pub(super) struct RefusedReports {
 
 impl RefusedReports {
     /// Registers a map stream of the node.
-    pub(super) fn begin_stream(&mut self, node_id: u64) {
+    pub(crate) fn begin_stream(&mut self, node_id: u64) {
         *self.streams.entry(node_id).or_default() += 1;
     }
 
     /// Unregisters a map stream of the node. The last one also discards the node's refused report:
     /// its next map stream begins with a new report.
-    pub(super) fn end_stream(&mut self, node_id: u64) {
+    pub(crate) fn end_stream(&mut self, node_id: u64) {
         if let Some(count) = self.streams.get_mut(&node_id) {
             *count = count.saturating_sub(1);
             if *count == 0 {
@@ -41,7 +41,7 @@ impl RefusedReports {
 
     /// Stores a report that was refused because of this map stream if the node has a map stream
     /// here; returns true if it was stored.
-    pub(super) fn keep(&mut self, mut update: pb::UpdateNode, refused_for: MapStreamNo) -> bool {
+    pub(crate) fn keep(&mut self, mut update: pb::UpdateNode, refused_for: MapStreamNo) -> bool {
         let node_id = update.node_id;
         if !self.streams.contains_key(&node_id) {
             return false;
@@ -55,13 +55,13 @@ impl RefusedReports {
     }
 
     /// Removes and returns the node's refused report, to be merged with a new one.
-    pub(super) fn take(&mut self, node_id: u64) -> Option<pb::UpdateNode> {
+    pub(crate) fn take(&mut self, node_id: u64) -> Option<pb::UpdateNode> {
         self.reports.remove(&node_id).map(|(_, update)| update)
     }
 
     /// Returns the reports of nodes whose newest map stream is now recorded on this replica, and
     /// discards the reports of nodes that have opened a newer stream elsewhere.
-    pub(super) fn take_resolved(&mut self, state: &State, here: ReplicaId) -> Vec<pb::UpdateNode> {
+    pub(crate) fn take_resolved(&mut self, state: &State, here: ReplicaId) -> Vec<pb::UpdateNode> {
         let mut resolved = Vec::new();
         self.reports.retain(|node_id, (refused_for, update)| {
             let node = NodeId(*node_id);
@@ -79,13 +79,13 @@ impl RefusedReports {
         resolved
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.reports.is_empty()
     }
 }
 
 /// Copies the fields that are set in `newer` to `older`.
-pub(super) fn merge(older: &mut pb::UpdateNode, newer: pb::UpdateNode) {
+pub(crate) fn merge(older: &mut pb::UpdateNode, newer: pb::UpdateNode) {
     if !newer.disco_key.is_empty() {
         older.disco_key = newer.disco_key;
     }

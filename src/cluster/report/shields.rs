@@ -9,7 +9,7 @@ use hydrascale_types::{Finding, FindingCode};
 const WARNINGS_MAX: usize = 10;
 
 /// Returns the warnings for the status.
-pub(super) fn warnings(state: &State) -> impl Iterator<Item = Finding> {
+pub(crate) fn warnings(state: &State) -> impl Iterator<Item = Finding> {
     let shielded = state.nodes().filter(|node| node.hostinfo.shields_up);
     let warnings = shielded.filter_map(move |node| {
         let role = state.shielded_role(node).or_else(|| dns_role(state, node))?;

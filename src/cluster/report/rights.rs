@@ -14,7 +14,7 @@ use hydrascale_types::{Finding, FindingCode, Timestamp};
 const LISTED_MAX: usize = 10;
 
 /// Returns the warnings for the status.
-pub(super) fn warnings(state: &State, now: Timestamp) -> Vec<Finding> {
+pub(crate) fn warnings(state: &State, now: Timestamp) -> Vec<Finding> {
     let max = state.settings().map(|settings| settings.max_lifetimes()).unwrap_or_default();
     let exposed = state.exposed_secrets(now).take(LISTED_MAX);
     exposed

@@ -12,8 +12,8 @@ use hydrascale_types::{Finding, FindingCode, Timestamp};
 use tokio::task::JoinSet;
 
 use super::alarms::Alarm;
-use super::audit_event::AuditEvent;
-use super::handle::Cluster;
+use crate::audit::event::AuditEvent;
+use crate::handle::Cluster;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Time for which a repair counts for an alarm.
@@ -64,7 +64,7 @@ impl Cluster {
     }
 
     /// Returns a warning about this replica's damage while no alarm shows it, as without a quorum.
-    pub(super) fn unrecorded_damage(&self, state: &State) -> Option<Finding> {
+    pub(crate) fn unrecorded_damage(&self, state: &State) -> Option<Finding> {
         let alarm = self.damage_alarm()?;
         let subject = format!("{DAMAGE_ALARM}{}", self.replica_id());
         state.alarms().all(|(raised, _)| raised != subject).then(|| alarm.into_finding(&subject))

@@ -22,8 +22,8 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use self::recorder::{Load, Recorder};
-use super::handle::Cluster;
-use super::report::count_streams;
+use super::count_streams;
+use crate::handle::Cluster;
 
 /// Maximum number of queued messages per replica: a request and a reply.
 const QUEUED_MAX: usize = 2;
@@ -36,7 +36,7 @@ pub struct History {
 }
 
 impl History {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { started: Instant::now(), recorder: Mutex::default(), links: Mutex::default() }
     }
 
@@ -85,7 +85,7 @@ impl Cluster {
     }
 
     /// Adds the current status to the history. Must be called every 500 ms.
-    pub(super) fn record_history(&self, status: &Status, timing_multiplier: u32) {
+    pub(crate) fn record_history(&self, status: &Status, timing_multiplier: u32) {
         let history = self.history();
         let mut recorder = history.recorder.lock();
         let requests = recorder.tick(status, self, timing_multiplier, history.now_ms());

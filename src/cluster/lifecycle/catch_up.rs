@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::consensus::Consensus;
+use crate::consensus::Consensus;
 
 /// Delay between attempts while no leader confirms a read.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
@@ -20,11 +20,11 @@ const FROZEN_AFTER: Duration = Duration::from_secs(5);
 
 /// Last instant up to which the process has run without a freeze since a linearizable read.
 #[derive(Clone, Debug, Default)]
-pub(super) struct CaughtUp(Arc<Mutex<Option<Instant>>>);
+pub(crate) struct CaughtUp(Arc<Mutex<Option<Instant>>>);
 
 impl CaughtUp {
     /// Starts a task that retries a linearizable read whenever this replica has not caught up.
-    pub(super) fn spawn(consensus: Arc<dyn Consensus>, tasks: &mut JoinSet<()>) -> Self {
+    pub(crate) fn spawn(consensus: Arc<dyn Consensus>, tasks: &mut JoinSet<()>) -> Self {
         let caught_up = Self::default();
         let this = caught_up.clone();
         tasks.spawn(async move {
@@ -45,12 +45,12 @@ impl CaughtUp {
     }
 
     /// Records that this replica was caught up at that instant.
-    pub(super) fn confirm(&self, at: Instant) {
+    pub(crate) fn confirm(&self, at: Instant) {
         let mut until = self.0.lock();
         *until = until.max(Some(at));
     }
 
-    pub(super) fn get(&self) -> bool {
+    pub(crate) fn get(&self) -> bool {
         self.0.lock().is_some_and(|at| at.elapsed() < FROZEN_AFTER)
     }
 }

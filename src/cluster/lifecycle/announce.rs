@@ -16,9 +16,9 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::error::ProposeError;
-use super::handle::Cluster;
-use super::settings::File;
+use crate::error::ProposeError;
+use crate::handle::Cluster;
+use crate::settings::File;
 
 /// Initial delay between attempts, doubled each time: an election may be about to end.
 const RETRY_AFTER: Duration = Duration::from_millis(200);

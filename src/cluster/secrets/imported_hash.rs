@@ -40,7 +40,7 @@ fn parse_argon2(text: &str) -> Option<PasswordHash<'_>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::imported_secrets::testing::{argon2_of, bcrypt_of};
+    use crate::secrets::imported_secrets::testing::{argon2_of, bcrypt_of};
 
     #[test]
     fn only_the_right_secret_matches() {

@@ -8,7 +8,7 @@ use hydrascale_raft::{Levels, Status};
 const CAUGHT_UP_ENTRIES: u64 = 100;
 
 /// Computes the upgrade status from a cluster status that includes the announced data.
-pub(super) fn upgrade_status(status: &Status<MemberReport>) -> UpgradeStatus {
+pub(crate) fn upgrade_status(status: &Status<MemberReport>) -> UpgradeStatus {
     let levels: Vec<Levels> =
         status.members.iter().filter_map(|member| member.status.feature_levels).collect();
     let all_known = levels.len() == status.members.len();

@@ -22,7 +22,7 @@ pub struct AuditEvent {
 
 impl AuditEvent {
     /// Returns the operation that applies `op` and records this event.
-    pub(super) fn attach(&self, op: Op, replica: ReplicaId, caller: Option<pb::Caller>) -> Op {
+    pub(crate) fn attach(&self, op: Op, replica: ReplicaId, caller: Option<pb::Caller>) -> Op {
         Op::Audited(Box::new(pb::Audited {
             command: Some(Box::new(pb::Command { op: Some(op) })),
             entry: Some(self.entry(replica, None)),
@@ -30,7 +30,7 @@ impl AuditEvent {
         }))
     }
 
-    pub(super) fn entry(&self, replica: ReplicaId, refusal: Option<&str>) -> pb::AuditEntry {
+    pub(crate) fn entry(&self, replica: ReplicaId, refusal: Option<&str>) -> pb::AuditEntry {
         let source = self.source.map(|ip| ip.to_canonical().to_string());
         pb::AuditEntry {
             actor: sanitise(&self.actor),
