@@ -1,6 +1,6 @@
 //! Limits on client requests, each with its reason and a counter:
 //! `hydrascale_client_limit_hits_total{limit}`. The limits on connections depend on the host
-//! (`server/capacity.rs`).
+//! (`server/listeners/capacity.rs`).
 
 use std::time::Duration;
 

@@ -1,6 +1,14 @@
 //! Cluster membership of a starting replica: the identity in its data directory, one obtained with
 //! a join token, or a new cluster.
 
+pub(crate) mod file_checks;
+pub(crate) mod first_import;
+pub(crate) mod headscale_data;
+pub(crate) mod new_cluster;
+pub(crate) mod noise_key;
+pub(crate) mod rejoin;
+mod storage;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
@@ -19,7 +27,7 @@ use rand::RngCore;
 use tokio::net::TcpListener;
 
 use super::conflicts::ClusterIsLive;
-use super::sealing_source::{self, SealingSourceError};
+use crate::sealing::source::{self, SealingSourceError};
 
 /// Errors of starting as a member of a cluster.
 #[derive(Debug, thiserror::Error)]
@@ -177,7 +185,7 @@ pub fn raft_config(config: &ClusterConfig) -> Result<ReplicaConfig, BootError> {
         secret_file: config.rejoin_secret_file.clone(),
         verify_interval: config.verify_interval,
     };
-    raft.keyring = Keyring::new(sealing_source::read(config.sealing_keys.as_ref())?);
+    raft.keyring = Keyring::new(source::read(config.sealing_keys.as_ref())?);
     raft.levels.max = config.feature_level_max;
     raft.auto_upgrade = config.auto_upgrade;
     raft.bootstrap = bootstrap(config)?;

@@ -17,16 +17,17 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
-use super::acceptors::Acceptors;
 use super::acme::Acme;
 use super::additional::AdditionalTailnets;
 use super::error::ServeError;
-use super::http_metrics::HttpMetrics;
 use super::listeners::{ClientListeners, cannot_listen};
-use super::local_socket::PeerUserListener;
 use super::reload::Reloader;
 use super::tailnet_services::{Http, Shared, TailnetServices};
-use super::{grpc, http, relay, sealing};
+use super::{relay, sealing};
+use crate::listeners::acceptors::Acceptors;
+use crate::listeners::local_socket::PeerUserListener;
+use crate::listeners::{grpc, http};
+use crate::metrics::http::HttpMetrics;
 
 /// Parts that serve clients and administrators.
 pub(super) struct ClientServices {

@@ -21,7 +21,8 @@ use tokio::task::JoinSet;
 
 use super::error::ServeError;
 use super::reload::Reloader;
-use super::{boot, noise_key, relay};
+use super::{boot, relay};
+use crate::boot::noise_key;
 
 /// Starts the tasks that keep the cluster's records of this replica and its nodes up to date.
 pub(super) fn spawn_cluster_tasks(
@@ -76,7 +77,7 @@ pub(super) fn spawn_cluster_tasks(
     spawn_silent_relays(cluster.clone(), config.cluster.timing_multiplier, tasks);
     relay::spawn_check(config, cluster.clone(), tasks);
     relay::spawn_drainer(cluster.clone(), relay.clone(), tasks);
-    super::relay_hand_off::spawn(config, cluster.clone(), relay.clone(), tasks);
+    crate::relay::hand_off::spawn(config, cluster.clone(), relay.clone(), tasks);
     Ok(announcement_refused)
 }
 

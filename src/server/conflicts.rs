@@ -227,7 +227,7 @@ mod tests {
         );
         let config = Config::from_text(&Environment::default(), "/c.yaml".as_ref(), &text).unwrap();
         let mut tasks = JoinSet::new();
-        tasks.spawn(crate::http::serve(listener, router));
+        tasks.spawn(crate::listeners::http::serve(listener, router));
         check_no_live_cluster(&config, Vec::new()).await
     }
 

@@ -1,52 +1,27 @@
 //! Composition root of a replica: binds listeners early, builds each part in dependency order,
 //! serves, and drains in the opposite order.
 
-mod acceptors;
 mod acme;
 mod additional;
 mod backups;
 mod boot;
-mod bootstrap_dns;
-mod capacity;
-mod client_port;
 mod client_services;
 mod cluster_tasks;
-mod collector;
 mod conflicts;
 mod debug;
-mod derp_sources;
 mod dns_challenges;
 mod error;
 mod extra_records;
-mod file_checks;
-mod first_import;
-mod grpc;
-mod headscale_data;
-mod host_metrics;
-mod http;
-mod http_metrics;
 mod listeners;
-mod local_socket;
-mod mesh;
 mod metrics;
-mod new_cluster;
-mod noise_key;
 mod policy_file;
-mod process_metrics;
 mod reachability;
-mod rejoin;
 mod relay;
-mod relay_admission;
-mod relay_hand_off;
 mod reload;
 mod running;
 mod sealing;
-mod sealing_source;
-mod socket_authority;
-mod storage;
 mod systemd;
 mod tailnet_services;
-mod tls;
 
 use std::sync::Arc;
 
@@ -56,23 +31,23 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 pub use self::additional::NestedDomain;
+pub use self::boot::file_checks::check_files;
+pub use self::boot::headscale_data::decline_import;
+pub use self::boot::new_cluster::{check_init, check_move, check_providers, check_start};
 pub use self::boot::raft_config;
 pub use self::boot::{BootError, NewClusterRefused};
-pub use self::capacity::raise_open_files_limit;
 pub use self::conflicts::{ClusterIsLive, check_no_live_cluster};
 pub use self::error::ServeError;
-pub use self::file_checks::check_files;
-pub use self::headscale_data::decline_import;
+pub use self::listeners::capacity::raise_open_files_limit;
+use self::listeners::tls::ClientTls;
+pub use self::listeners::tls::check_tls;
 use self::listeners::{Listeners, listen};
-pub use self::new_cluster::{check_init, check_move, check_providers, check_start};
 use self::policy_file::PolicyFile;
 pub use self::policy_file::PolicyFileError;
 pub use self::reachability::check_reachability;
 pub use self::running::STOP_MAX;
 use self::running::{Reload, RunningReplica};
-pub use self::sealing_source::SealingSourceError;
-use self::tls::ClientTls;
-pub use self::tls::check_tls;
+pub use self::sealing::source::SealingSourceError;
 use hydrascale_cluster::Machine;
 use hydrascale_config::Config;
 use hydrascale_config::telemetry::set_replica_id;
@@ -94,8 +69,8 @@ pub async fn serve(
     for warning in check_start(&config)? {
         tracing::warn!("{}", warning.0);
     }
-    new_cluster::check_providers_at_start(&config).await?;
-    new_cluster::check_no_live_cluster_at_start(&config).await?;
+    boot::new_cluster::check_providers_at_start(&config).await?;
+    boot::new_cluster::check_no_live_cluster_at_start(&config).await?;
     for unsupported in &config.unsupported {
         tracing::error!("{}", unsupported.0);
     }
@@ -105,7 +80,7 @@ pub async fn serve(
     let listeners = Listeners::bind(&config).await?;
     // A replica may wait long for the others that form its cluster. Until then it closes its client
     // listeners, so that clients are refused instead of waiting.
-    let may_wait = config.cluster.bootstrap.is_some() || rejoin::is_wiped(&config.cluster);
+    let may_wait = config.cluster.bootstrap.is_some() || boot::rejoin::is_wiped(&config.cluster);
     let listeners = Some(listeners).filter(|_| !may_wait);
     let _watchdog = systemd::feed_watchdog();
     if listeners.is_none() {
@@ -116,7 +91,7 @@ pub async fn serve(
     let started = start_member(&config, peer_listener, machine.clone(), &stop).await;
     if let Err(ServeError::Boot(BootError::Start(damage @ StartError::Damaged { .. }))) = started {
         drop(listeners);
-        let ended = Box::pin(rejoin::after_damage(&config.cluster, damage));
+        let ended = Box::pin(boot::rejoin::after_damage(&config.cluster, damage));
         return stop.run_until_cancelled(ended).await.map_or(Ok(()), Err);
     }
     let Some(replica) = started? else {
@@ -153,7 +128,7 @@ async fn start_member(
     machine: Arc<Machine>,
     stop: &CancellationToken,
 ) -> Result<Option<Replica>, ServeError> {
-    let joined = Box::pin(rejoin::join_or_rejoin(&config.cluster, &peer_listener));
+    let joined = Box::pin(boot::rejoin::join_or_rejoin(&config.cluster, &peer_listener));
     let Some(joined) = stop.run_until_cancelled(joined).await else {
         return Ok(None);
     };
@@ -162,7 +137,7 @@ async fn start_member(
     set_replica_id(replica.id());
     let prepared = Box::pin(async {
         replica.formed().await;
-        first_import::run(config, &replica, &machine).await
+        boot::first_import::run(config, &replica, &machine).await
     });
     let prepared = tokio::select! {
         biased;

@@ -1,6 +1,15 @@
 //! Listeners of a replica, bound before anything else starts, so that a wrong address is reported
 //! immediately.
 
+pub(crate) mod acceptors;
+pub(crate) mod capacity;
+mod client_port;
+pub(crate) mod grpc;
+pub(crate) mod http;
+pub(crate) mod local_socket;
+mod socket_authority;
+pub(crate) mod tls;
+
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -10,9 +19,8 @@ use hydrascale_relay::derp::RelayListener;
 use hydrascale_relay::stun::StunSockets;
 use tokio::net::{TcpListener, UnixListener};
 
-use super::client_port::ClientPort;
+use self::client_port::ClientPort;
 use super::error::ServeError;
-use super::local_socket;
 
 /// Listeners for clients, relay, STUN, local administration and metrics.
 pub(super) struct Listeners {

@@ -1,5 +1,10 @@
 //! `/metrics`: the metrics of all parts of the replica, in Prometheus's text format or OpenMetrics.
 
+mod collector;
+mod host;
+pub(crate) mod http;
+mod process;
+
 use std::fmt;
 use std::sync::Arc;
 
@@ -29,11 +34,10 @@ use prometheus_client::registry::Registry;
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 
+use self::collector::{Scrape, on_scrape};
+use self::http::HttpMetrics;
 use super::backups::BackupMetrics;
-use super::collector::{Scrape, on_scrape};
-use super::derp_sources::DerpSourceMetrics;
-use super::http_metrics::HttpMetrics;
-use super::{host_metrics, process_metrics};
+use crate::relay::derp_sources::DerpSourceMetrics;
 
 /// Parts of a replica that provide metrics.
 pub(super) struct MetricsSources {
@@ -117,7 +121,7 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
     backups.register(&mut own);
     on_scrape(&mut own, move |scrape| {
         let status = cluster.status();
-        host_metrics::collect(scrape, &status)?;
+        host::collect(scrape, &status)?;
         collect_tailnet(scrape, &cluster, &streams)?;
         // A scrape runs on a blocking thread.
         let report = Handle::current().block_on(cluster_report(&cluster, &streams));
@@ -141,7 +145,7 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
 fn headscale_registry(cluster: Cluster, streams: &MapStreams, http: &HttpMetrics) -> Registry {
     let mut registry = Registry::default();
     http.register(&mut registry);
-    on_scrape(&mut registry, process_metrics::collect);
+    on_scrape(&mut registry, process::collect);
     let headscale = registry.sub_registry_with_prefix("headscale");
     on_scrape(headscale, move |scrape| {
         let nodes = cluster.state().node_count();

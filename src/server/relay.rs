@@ -1,5 +1,11 @@
 //! The replica's relay: its configuration, its announcement, and its draining.
 
+mod admission;
+pub(crate) mod bootstrap_dns;
+pub(crate) mod derp_sources;
+pub(crate) mod hand_off;
+pub(crate) mod mesh;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,9 +28,10 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use self::admission::NodeAdmission;
 use super::error::ServeError;
-use super::relay_admission::NodeAdmission;
-use super::{noise_key, sealing};
+use super::sealing;
+use crate::boot::noise_key;
 
 /// Time for which a drained relay still answers STUN. Clients that received its new score measure
 /// it a last time, and choose another home while this one still works.

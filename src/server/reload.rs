@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 
 use super::additional::{NestedDomain, check_base_domain};
-use super::tls::check_tls;
+use crate::listeners::tls::check_tls;
 
 type Apply<C> = Box<dyn Fn(&C) + Send + Sync>;
 

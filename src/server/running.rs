@@ -14,7 +14,6 @@ use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::acceptors::Acceptors;
 use super::acme::Acme;
 use super::boot::BootError;
 use super::client_services::{ClientServices, Frontend};
@@ -24,11 +23,11 @@ use super::listeners::Listeners;
 use super::metrics::{MetricsSources, metrics_router};
 use super::policy_file::{self, PolicyFile, PolicyFileError};
 use super::reload::Reloader;
-use super::tls::{self, ClientTls};
-use super::{
-    backups, bootstrap_dns, capacity, conflicts, derp_sources, extra_records, http, mesh, relay,
-    sealing,
-};
+use super::{backups, conflicts, extra_records, relay, sealing};
+use crate::listeners::acceptors::Acceptors;
+use crate::listeners::tls::{self, ClientTls};
+use crate::listeners::{capacity, http};
+use crate::relay::{bootstrap_dns, derp_sources, mesh};
 
 /// Time that nodes get at the start of a shutdown to choose another home relay: they measure all
 /// relays again, which takes up to 5 s, and report the result.

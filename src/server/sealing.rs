@@ -1,6 +1,8 @@
 //! Sealing keys of a running replica: read at the start and again on SIGHUP. The replica stops if
 //! it cannot unseal the Noise key with them.
 
+pub(crate) mod source;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,8 +14,6 @@ use hydrascale_raft::{KeyId, Keyring, UnsealError};
 use hydrascale_runtime::timers::ticks;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::{JoinSet, spawn_blocking};
-
-use super::sealing_source;
 
 /// Interval between checks that the Noise key can be unsealed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -79,7 +79,7 @@ async fn reload_keys(source: Arc<Option<SealingKeySource>>, keyring: &Keyring, c
     if source.is_none() && keyring.keys().current().is_none() {
         return;
     }
-    let reading = spawn_blocking(move || sealing_source::read(Option::as_ref(&source)));
+    let reading = spawn_blocking(move || source::read(Option::as_ref(&source)));
     let Some(read) = joined(reading.await) else {
         return;
     };

@@ -20,8 +20,8 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::dns_challenges;
-use super::http_metrics::HttpMetrics;
 use super::reload::Reloader;
+use crate::metrics::http::HttpMetrics;
 
 /// What the tailnets of a replica have in common.
 #[derive(Clone)]

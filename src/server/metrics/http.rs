@@ -17,7 +17,7 @@ const BUCKETS_SECONDS: [f64; 9] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 2.5
 
 hydrascale_net::metrics! {
     /// Counters of requests.
-    pub(super) struct HttpMetrics {
+    pub(crate) struct HttpMetrics {
         requests: Family<Labels, Counter> = "http_requests", "Answered requests";
         durations: Family<Labels, Histogram> = "http_request_duration_seconds",
             "Time until the response starts, without client errors",
@@ -35,7 +35,7 @@ struct Labels {
 
 impl HttpMetrics {
     /// Counts the requests to `router`.
-    pub(super) fn observe(&self, router: Router) -> Router {
+    pub(crate) fn observe(&self, router: Router) -> Router {
         router.layer(from_fn_with_state(self.clone(), count))
     }
 }

@@ -12,7 +12,7 @@ use super::collector::Scrape;
 const TICKS_PER_SECOND: f64 = 100.0;
 
 /// Writes the current values from `/proc`.
-pub(super) fn collect(scrape: &mut Scrape<'_>) -> fmt::Result {
+pub(crate) fn collect(scrape: &mut Scrape<'_>) -> fmt::Result {
     let [stat, status, host] = ["/proc/self/stat", "/proc/self/status", "/proc/stat"]
         .map(|path| fs::read_to_string(path).unwrap_or_default());
     let sum = |one: Option<f64>, other: Option<f64>| Some(one? + other?);

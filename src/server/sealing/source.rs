@@ -56,7 +56,7 @@ pub enum SealingSourceError {
 }
 
 /// Reads the keys; there are none without a source. Blocks.
-pub(super) fn read(source: Option<&SealingKeySource>) -> Result<SealingKeys, SealingSourceError> {
+pub(crate) fn read(source: Option<&SealingKeySource>) -> Result<SealingKeys, SealingSourceError> {
     let keys = source.map(|source| read_with(source, |name| env::var(name).ok()));
     Ok(keys.transpose()?.unwrap_or_default())
 }

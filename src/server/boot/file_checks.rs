@@ -7,8 +7,10 @@ use hydrascale_raft::Replica;
 use hydrascale_relay::derp::RelayPrivateKey;
 use hydrascale_runtime::chain;
 
-use super::policy_file::PolicyFile;
-use super::{boot, derp_sources, extra_records, relay, sealing_source};
+use crate::policy_file::PolicyFile;
+use crate::relay::derp_sources;
+use crate::sealing::source;
+use crate::{boot, extra_records, relay};
 
 /// Checks all files except certificates and the Noise key, which have checks of their own.
 pub async fn check_files(config: &Config) -> ConfigCheck {
@@ -16,7 +18,7 @@ pub async fn check_files(config: &Config) -> ConfigCheck {
     let policy = PolicyFile::open(config).await;
     let errors = [
         policy.as_ref().err().map(ToString::to_string),
-        sealing_source::read(cluster.sealing_keys.as_ref()).err().map(|error| chain(&error)),
+        source::read(cluster.sealing_keys.as_ref()).err().map(|error| chain(&error)),
         boot::bootstrap(cluster).err().map(|error| chain(&error)),
         check_relay_key(config),
         check_join_token(config),

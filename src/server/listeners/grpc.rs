@@ -9,13 +9,13 @@ use hydrascale_control::{Control, Transport, serve_grpc, with_security_headers};
 use hydrascale_net::acceptor::Acceptor;
 use tokio::time::sleep;
 
-use super::listeners::bind;
+use super::bind;
 
 const BIND_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Serves `router` as soon as the address is free. An address in use does not stop the replica:
 /// replicas on one host have the same default.
-pub(super) async fn listen(
+pub(crate) async fn listen(
     addr: SocketAddr,
     acceptor: Acceptor,
     control: Control,

@@ -8,10 +8,9 @@ use hydrascale_net::clock::now;
 use hydrascale_raft::{Replica, StartError};
 use hydrascale_runtime::chain;
 
-use super::boot::{BootError, NewClusterRefused, has_data, read_join_token};
-use super::conflicts::check_no_live_cluster;
 use super::storage::Storage;
-use super::{headscale_data, noise_key};
+use super::{BootError, NewClusterRefused, has_data, headscale_data, noise_key, read_join_token};
+use crate::conflicts::check_no_live_cluster;
 
 /// Source of a replica's cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -163,7 +162,7 @@ pub fn check_move(config: &Config) -> Result<Vec<String>, ImportError> {
 }
 
 /// Checks the identity providers if this start would create a new cluster.
-pub(super) async fn check_providers_at_start(config: &Config) -> Result<(), BootError> {
+pub(crate) async fn check_providers_at_start(config: &Config) -> Result<(), BootError> {
     if Source::of(&config.cluster)? == Source::New {
         check_providers(config).await?;
     }
@@ -172,7 +171,7 @@ pub(super) async fn check_providers_at_start(config: &Config) -> Result<(), Boot
 
 /// Checks that no cluster is running if this start would create one by itself. Of several replicas
 /// that form a cluster, a late one must find that cluster running.
-pub(super) async fn check_no_live_cluster_at_start(config: &Config) -> Result<(), BootError> {
+pub(crate) async fn check_no_live_cluster_at_start(config: &Config) -> Result<(), BootError> {
     let is_alone = config.cluster.bootstrap.as_ref().is_none_or(|bootstrap| bootstrap.expect == 1);
     if is_alone && Source::of(&config.cluster)? == Source::New {
         check_no_live_cluster(config, Vec::new()).await?;
@@ -220,8 +219,8 @@ mod tests {
     use std::fs;
     use std::path::Path;
 
-    use super::super::boot::raft_config;
     use super::*;
+    use crate::boot::raft_config;
     use hydrascale_config::{Environment, ServerUrl};
 
     const ACME: &str = "tls_letsencrypt_hostname: 192.0.2.1\n";
@@ -283,7 +282,7 @@ mod tests {
             "cluster: {bootstrap_expect: 3, peers: ['a:1'], bootstrap_secret_file: key}";
         let single = config(dir.path(), lines);
         let database = rusqlite::Connection::open(dir.path().join("db.sqlite")).unwrap();
-        database.execute_batch(include_str!("../migration/testdata/0.22.sql")).unwrap();
+        database.execute_batch(include_str!("../../migration/testdata/0.22.sql")).unwrap();
         assert!(refusal(&single).contains("cannot read"));
         write("acl", "groups: {}");
         assert!(refusal(&single).contains("noise.private_key_path"));

@@ -25,7 +25,7 @@ const AUTHORITY: usize = 1;
 const HUFFMAN: u8 = 0x80;
 
 /// Waits for the preface, and returns the same connection with valid authorities.
-pub(super) async fn replace<T>(mut io: T) -> io::Result<impl AsyncRead + AsyncWrite + Unpin>
+pub(crate) async fn replace<T>(mut io: T) -> io::Result<impl AsyncRead + AsyncWrite + Unpin>
 where
     T: AsyncRead + AsyncWrite + Unpin,
 {

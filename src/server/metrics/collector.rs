@@ -12,7 +12,7 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 
 /// Registers a function that writes its metrics at every scrape.
-pub(super) fn on_scrape(
+pub(crate) fn on_scrape(
     registry: &mut Registry,
     collect: impl Fn(&mut Scrape<'_>) -> fmt::Result + Send + Sync + 'static,
 ) {
@@ -20,11 +20,11 @@ pub(super) fn on_scrape(
 }
 
 /// Output of one scrape.
-pub(super) struct Scrape<'a>(DescriptorEncoder<'a>);
+pub(crate) struct Scrape<'a>(DescriptorEncoder<'a>);
 
 impl Scrape<'_> {
     /// Writes a gauge without labels.
-    pub(super) fn gauge(
+    pub(crate) fn gauge(
         &mut self,
         name: &str,
         help: &str,
@@ -35,7 +35,7 @@ impl Scrape<'_> {
     }
 
     /// Writes a gauge with one sample for each set of labels.
-    pub(super) fn gauges<L: EncodeLabelSet>(
+    pub(crate) fn gauges<L: EncodeLabelSet>(
         &mut self,
         name: &str,
         help: &str,
@@ -49,7 +49,7 @@ impl Scrape<'_> {
     }
 
     /// Writes a counter without labels.
-    pub(super) fn counter(
+    pub(crate) fn counter(
         &mut self,
         name: &str,
         help: &str,

@@ -7,7 +7,7 @@ use hydrascale_raft::{MemberStatus, Status, TimeState};
 use super::collector::Scrape;
 
 /// Writes the metrics that follow from the status of the cluster.
-pub(super) fn collect(scrape: &mut Scrape<'_>, status: &Status) -> fmt::Result {
+pub(crate) fn collect(scrape: &mut Scrape<'_>, status: &Status) -> fmt::Result {
     let own = status.member(status.replica_id).cloned().unwrap_or_default();
     let members = status.members.iter();
     let round_trip_ms = members.clone().filter_map(|member| member.round_trip_ms).max();

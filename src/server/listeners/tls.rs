@@ -21,7 +21,7 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tokio_rustls::TlsAcceptor;
 
 /// TLS settings of the client port, and the files of its certificate.
-pub(super) struct ClientTls {
+pub(crate) struct ClientTls {
     files: CertificateFiles,
     current: Arc<CurrentCertificate>,
     config: Arc<ServerConfig>,
@@ -32,7 +32,7 @@ impl ClientTls {
     ///
     /// # Errors
     /// See [`CertificateError`].
-    pub(super) fn load(files: &TlsFiles) -> Result<Self, CertificateError> {
+    pub(crate) fn load(files: &TlsFiles) -> Result<Self, CertificateError> {
         let provider = Arc::new(aws_lc_rs::default_provider());
         let mut files = CertificateFiles::new(files.cert_path.clone(), files.key_path.clone());
         let current = CurrentCertificate::new(files.load(&provider)?);
@@ -41,7 +41,7 @@ impl ClientTls {
     }
 
     /// Returns an acceptor that presents the current certificate to each new connection.
-    pub(super) fn acceptor(&self) -> TlsAcceptor {
+    pub(crate) fn acceptor(&self) -> TlsAcceptor {
         TlsAcceptor::from(Arc::clone(&self.config))
     }
 
@@ -60,7 +60,7 @@ impl ClientTls {
 
 /// Starts the task that reads the certificate's files again, regularly and when the returned
 /// notification requests it.
-pub(super) fn spawn(
+pub(crate) fn spawn(
     tls: ClientTls,
     paths: Reloadable<Option<TlsFiles>>,
     tasks: &mut JoinSet<()>,

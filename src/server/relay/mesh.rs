@@ -25,7 +25,7 @@ const RECONNECT_DELAY_MIN: Duration = Duration::from_millis(50);
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
 /// Starts the tasks that stream to the relays of all other replicas, and accepts their streams.
-pub(super) fn spawn(
+pub(crate) fn spawn(
     replica: &Replica,
     relay: RelayHandle,
     c2n: &Arc<C2n>,

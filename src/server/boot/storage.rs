@@ -9,7 +9,7 @@ const MOUNTS: &str = "/proc/self/mountinfo";
 
 /// Kinds of storage by how long they keep the data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Storage {
+pub(crate) enum Storage {
     /// A disk or a named volume, or unknown.
     Durable,
     /// The writable layer of a container.
@@ -22,7 +22,7 @@ pub(super) enum Storage {
 
 impl Storage {
     /// Returns the storage of `dir`, which need not exist.
-    pub(super) fn of(dir: &Path) -> Self {
+    pub(crate) fn of(dir: &Path) -> Self {
         let mounts = fs::read_to_string(MOUNTS).unwrap_or_default();
         Self::find(&mounts, &real_path(dir))
     }
@@ -36,7 +36,7 @@ impl Storage {
     }
 
     /// Returns a warning if the directory will be deleted.
-    pub(super) fn warning(self, name: &str, dir: &Path) -> Option<String> {
+    pub(crate) fn warning(self, name: &str, dir: &Path) -> Option<String> {
         let place = match self {
             Self::Durable => return None,
             Self::ContainerLayer => "in a container, but not on a volume, and is deleted with it",

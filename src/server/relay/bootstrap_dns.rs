@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 /// Starts the tasks that follow the DERP map and resolve the names without literal addresses.
-pub(super) fn spawn(
+pub(crate) fn spawn(
     server_host: &str,
     cluster: &Cluster,
     tasks: &mut JoinSet<()>,

@@ -5,19 +5,19 @@ use hydrascale_config::ProxyProtocolConfig;
 use hydrascale_net::acceptor::Acceptor;
 use hydrascale_net::proxy_protocol::ProxySenders;
 
-use super::reload::Reloader;
+use crate::reload::Reloader;
 
 /// Acceptors by listener. All but the relay's share one budget.
-pub(super) struct Acceptors {
-    pub(super) client: Acceptor,
-    pub(super) grpc: Acceptor,
+pub(crate) struct Acceptors {
+    pub(crate) client: Acceptor,
+    pub(crate) grpc: Acceptor,
     /// Port 80, for HTTP-01.
-    pub(super) challenges: Acceptor,
-    pub(super) relay: Acceptor,
+    pub(crate) challenges: Acceptor,
+    pub(crate) relay: Acceptor,
 }
 
 impl Acceptors {
-    pub(super) fn new(reloader: &mut Reloader, limits: Limits) -> Self {
+    pub(crate) fn new(reloader: &mut Reloader, limits: Limits) -> Self {
         let trusted_proxies = reloader.select(|config| config.listeners.trusted_proxies.clone());
         let mut acceptor =
             |budget: &Budget, senders: fn(&ProxyProtocolConfig) -> ProxySenders| Acceptor {

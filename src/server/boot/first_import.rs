@@ -17,8 +17,8 @@ use hydrascale_raft::Replica;
 use hydrascale_state::State;
 use hydrascale_types::ReplicaId;
 
-use super::boot::{self, BootError};
-use super::{headscale_data, noise_key};
+use super::{BootError, headscale_data, noise_key};
+use crate::boot::{self};
 
 /// Name of the origin that exists from before the creation of the tailnet to the end of the import.
 const UNFINISHED: &str = "unfinished";
@@ -32,7 +32,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 ///
 /// # Cancel safety
 /// The next start continues the import.
-pub(super) async fn run(
+pub(crate) async fn run(
     config: &Config,
     replica: &Replica,
     machine: &Arc<Machine>,

@@ -8,16 +8,16 @@ use hydrascale_runtime::chain;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
-use super::boot::{BootError, has_data, join_or_create_cluster, raft_config};
-use super::error::ServeError;
-use super::listeners::listen;
-use super::systemd;
+use super::{BootError, has_data, join_or_create_cluster, raft_config};
+use crate::error::ServeError;
+use crate::listeners::listen;
+use crate::systemd;
 
 /// Time after which a replica without data tries its join token or the bootstrap again.
 const REJOIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns true if the replica has no data and may wait for its old place.
-pub(super) fn is_wiped(config: &ClusterConfig) -> bool {
+pub(crate) fn is_wiped(config: &ClusterConfig) -> bool {
     config.auto_repair
         && config.rejoin_secret_file.is_some()
         && has_data(config).is_ok_and(|exists| !exists)
@@ -25,7 +25,7 @@ pub(super) fn is_wiped(config: &ClusterConfig) -> bool {
 
 /// Like [`join_or_create_cluster`]. If that leaves the replica without data, it rejoins with the
 /// secret: its token is used up, or its cluster was formed long ago.
-pub(super) async fn join_or_rejoin(
+pub(crate) async fn join_or_rejoin(
     config: &ClusterConfig,
     listener: &TcpListener,
 ) -> Result<(), BootError> {
@@ -52,7 +52,7 @@ pub(super) async fn join_or_rejoin(
 
 /// Gets a new id for a replica whose start has found `damage`. Returns the end of this start: either
 /// the request for another one, or the damage.
-pub(super) async fn after_damage(config: &ClusterConfig, damage: StartError) -> ServeError {
+pub(crate) async fn after_damage(config: &ClusterConfig, damage: StartError) -> ServeError {
     let rejoined = async {
         let listener = listen("replicas", config.peer_listen).await?;
         Ok::<_, Cause>(Replica::rejoin_cluster(&raft_config(config)?, &listener).await?)

@@ -14,7 +14,7 @@ use tokio::net::{UnixListener, UnixStream};
 const STAGED_NAME: &str = "s";
 
 /// Listener whose connections have the user of their process as their address.
-pub(super) struct PeerUserListener(pub(super) UnixListener);
+pub(crate) struct PeerUserListener(pub(crate) UnixListener);
 
 impl Listener for PeerUserListener {
     type Io = UnixStream;
@@ -35,7 +35,7 @@ impl Listener for PeerUserListener {
 ///
 /// # Errors
 /// Another process listens on the socket, or the directory is not writable.
-pub(super) async fn bind(path: &Path, mode: u32) -> io::Result<UnixListener> {
+pub(crate) async fn bind(path: &Path, mode: u32) -> io::Result<UnixListener> {
     if path.exists() && UnixStream::connect(path).await.is_ok() {
         return Err(io::Error::new(
             io::ErrorKind::AddrInUse,

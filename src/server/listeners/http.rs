@@ -31,7 +31,7 @@ const CONNECTION_LIFETIME: Duration = Duration::from_secs(300);
 
 /// Serves `router` on the connections of `listener`. Never returns; dropping the future closes the
 /// connections.
-pub(super) async fn serve<L>(mut listener: L, router: Router)
+pub(crate) async fn serve<L>(mut listener: L, router: Router)
 where
     L: Listener,
     L::Addr: Clone + Sync + 'static,

@@ -34,7 +34,7 @@ pub fn raise_open_files_limit() {
 }
 
 /// Returns the limits of the client port, which also apply to the relay.
-pub(super) fn connection_limits() -> Limits {
+pub(crate) fn connection_limits() -> Limits {
     let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let memory = memory_limit(Path::new("/"));
     let limits = derive(files, memory.unwrap_or(u64::MAX));

@@ -22,7 +22,7 @@ const CLOSE_DURATION: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Starts the tasks, unless the relay has an address of its own, to which its clients would return.
-pub(super) fn spawn(
+pub(crate) fn spawn(
     config: &Config,
     cluster: Cluster,
     relay: RelayHandle,

@@ -25,7 +25,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 const EVICTION_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Admission of the nodes of all tailnets.
-pub(super) struct NodeAdmission {
+pub(crate) struct NodeAdmission {
     cluster: Cluster,
     verify_clients: bool,
     shares: Mutex<BTreeMap<TailnetId, Weak<TailnetShare>>>,
@@ -71,12 +71,12 @@ impl Admission for NodeAdmission {
 }
 
 impl NodeAdmission {
-    pub(super) fn new(cluster: Cluster, verify_clients: bool) -> Self {
+    pub(crate) fn new(cluster: Cluster, verify_clients: bool) -> Self {
         Self { cluster, verify_clients, shares: Mutex::default() }
     }
 
     /// Closes the connections of nodes that were removed or have lost their access.
-    pub(super) async fn evict(self: Arc<Self>, relay: RelayHandle) {
+    pub(crate) async fn evict(self: Arc<Self>, relay: RelayHandle) {
         let mut first = self.cluster.subscribe();
         let mut additional = self.cluster.subscribe_additional();
         let mut ticks = ticks(EVICTION_INTERVAL);

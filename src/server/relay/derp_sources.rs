@@ -41,7 +41,7 @@ const ALARM_PREFIX: &str = "DERP map ";
 
 hydrascale_net::metrics! {
     /// Reads of sources by this replica.
-    pub(super) struct DerpSourceMetrics {
+    pub(crate) struct DerpSourceMetrics {
         reads: Counter = "derp_source_reads", "Reads of derp.urls and derp.paths";
         failures: Counter = "derp_source_failures",
             "Reads of derp.urls and derp.paths that failed or exceeded a limit";
@@ -50,7 +50,7 @@ hydrascale_net::metrics! {
 
 /// Starts the task that follows the sources while this replica is the leader. Returns the request to
 /// read them again, and the metrics.
-pub(super) fn spawn(
+pub(crate) fn spawn(
     config: Reloadable<Config>,
     cluster: &Cluster,
     tasks: &mut JoinSet<()>,
@@ -81,7 +81,7 @@ pub(super) fn spawn(
 }
 
 /// Returns the errors of the files. URLs are not requested.
-pub(super) async fn check(config: &Config) -> Vec<String> {
+pub(crate) async fn check(config: &Config) -> Vec<String> {
     let mut errors = Vec::new();
     for source in &config.derp_sources.sources {
         if let DerpLocation::File(path) = &source.location

@@ -21,7 +21,7 @@ const DESCRIPTOR_MARGIN: u64 = 64;
 /// Bound address that does not accept connections yet, so that a load balancer, or a client with
 /// several addresses, tries another replica instead of waiting for the start to finish.
 #[derive(Debug)]
-pub(super) struct ClientPort(Socket);
+pub(crate) struct ClientPort(Socket);
 
 impl ClientPort {
     /// Binds `addr`. As in headscale, both `0.0.0.0` and `[::]` stand for IPv4 and, if the host has
@@ -29,7 +29,7 @@ impl ClientPort {
     ///
     /// # Errors
     /// The address is in use or does not belong to this host.
-    pub(super) fn bind(addr: SocketAddr) -> io::Result<Self> {
+    pub(crate) fn bind(addr: SocketAddr) -> io::Result<Self> {
         if !addr.ip().is_unspecified() {
             return Self::bind_exactly(addr);
         }
@@ -56,7 +56,7 @@ impl ClientPort {
     ///
     /// # Errors
     /// Another process bound the same address and listened first.
-    pub(super) fn listen(self) -> io::Result<TcpListener> {
+    pub(crate) fn listen(self) -> io::Result<TcpListener> {
         self.0.listen(BACKLOG)?;
         TcpListener::from_std(self.0.into())
     }

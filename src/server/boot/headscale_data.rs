@@ -12,13 +12,13 @@ use hydrascale_migration::{ImportError, PolicySource, Source};
 const DECLINED: &str = "new-tailnet";
 
 /// Returns the source of an import; `None` if headscale has left no files.
-pub(super) fn source(config: &Config) -> Option<Source> {
+pub(crate) fn source(config: &Config) -> Option<Source> {
     let database = config.headscale_database.clone()?;
     Some(Source::new(database, Some(config))).filter(Source::is_present)
 }
 
 /// Returns true if other replicas take part in the creation of the cluster.
-pub(super) fn is_formed_by_several(config: &Config) -> bool {
+pub(crate) fn is_formed_by_several(config: &Config) -> bool {
     config.cluster.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.expect > 1)
 }
 
@@ -27,12 +27,12 @@ pub fn decline_import(config: &Config) -> io::Result<()> {
     fs::write(config.cluster.data_dir.join(DECLINED), "")
 }
 
-pub(super) fn is_declined(config: &Config) -> bool {
+pub(crate) fn is_declined(config: &Config) -> bool {
     config.new_tailnet || config.cluster.data_dir.join(DECLINED).exists()
 }
 
 /// Reads the tailnet that a new cluster imports; `None` if there is none. Blocks.
-pub(super) fn load(config: &Config) -> Result<Option<(Document, Report)>, LoadError> {
+pub(crate) fn load(config: &Config) -> Result<Option<(Document, Report)>, LoadError> {
     let Some(source) = source(config) else {
         return Ok(None);
     };
@@ -62,7 +62,7 @@ pub(super) fn load(config: &Config) -> Result<Option<(Document, Report)>, LoadEr
 /// Error of [`load`].
 #[derive(Debug, thiserror::Error)]
 #[error("{database} cannot be imported: {reason}")]
-pub(super) struct LoadError {
+pub(crate) struct LoadError {
     database: String,
     reason: LoadRefusal,
 }
@@ -96,7 +96,7 @@ enum LoadRefusal {
 
 /// Records a finished import outside the data directory. A replica that has lost this directory
 /// then does not restore nodes and keys that were deleted since.
-pub(super) fn record_import(config: &Config, document: &Document) -> io::Result<()> {
+pub(crate) fn record_import(config: &Config, document: &Document) -> io::Result<()> {
     record_path(config).map_or(Ok(()), |path| fs::write(path, document.digest()))
 }
 

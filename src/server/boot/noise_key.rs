@@ -11,14 +11,14 @@ use hydrascale_runtime::chain;
 use hydrascale_types::MachinePrivateKey;
 use tokio::task::JoinSet;
 
-use super::boot::BootError;
+use super::BootError;
 
 /// Content of a key file; `None` if the file does not exist.
 type KeyFile = Result<Option<MachinePrivateKey>, BootError>;
 
 /// Returns the key for the case that this replica creates the tailnet: the configured one, else a
 /// new one. A replica that joins or restarts learns only later that the tailnet exists.
-pub(super) fn initial(path: Option<&Path>) -> (MachinePrivateKey, InitCheck) {
+pub(crate) fn initial(path: Option<&Path>) -> (MachinePrivateKey, InitCheck) {
     let check = match path.map(|path| (path, read(path))) {
         Some((_, Ok(Some(key)))) => return (key, InitCheck::Passed),
         Some((path, Ok(None))) => InitCheck::Warning(format!(
@@ -35,7 +35,7 @@ pub(super) fn initial(path: Option<&Path>) -> (MachinePrivateKey, InitCheck) {
 }
 
 /// Starts the task that compares the file with the key of the tailnet, once this replica has it.
-pub(super) fn spawn_comparison(
+pub(crate) fn spawn_comparison(
     path: PathBuf,
     cluster: Cluster,
     keys: Arc<SealingKeys>,
@@ -73,7 +73,7 @@ async fn compare(path: &Path, cluster: &Cluster, keys: &SealingKeys) {
 }
 
 /// Reads a key file.
-pub(super) fn read(path: &Path) -> KeyFile {
+pub(crate) fn read(path: &Path) -> KeyFile {
     let text = match fs::read_to_string(path) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
