@@ -31,7 +31,8 @@ use super::error::ApiError;
 use super::limits::ApiLimits;
 use super::state::{Access, ApiState};
 use super::v2::oauth_token::{self, EXCHANGE_PATH, FORM_BYTES_MAX, FORM_WAIT_MAX, TOKEN_PATH};
-use super::{REQUEST_TIMEOUT, identify, recheck, record_use, tailnets, v2};
+use super::{REQUEST_TIMEOUT, identify, recheck, record_use, v2};
+use crate::v1::tailnets;
 
 /// Paths that clients use below the URL of any tailnet, and that are the same for all.
 const SHARED_PATHS: [&str; 6] =

@@ -9,58 +9,29 @@
 //! require a minimum index (`X-Raft-Min-Index`), so that a client sees its own writes on any
 //! replica.
 
-mod access;
 mod additional;
-mod apikeys;
-mod attributes;
-mod audit;
 pub mod audit_log;
 mod authorize;
 mod blocking;
 mod body;
-mod c2n;
 mod call;
 mod caller;
-mod certificate;
-mod cluster;
-mod creators;
 mod credential;
-mod device_approval;
-mod dns;
 mod error;
 mod expiry;
 mod front;
 pub mod grpc;
-mod health;
-mod inventory;
 mod limits;
-mod links;
 mod list_edit;
-mod logins;
-mod member;
-mod migration;
-mod node_list;
-mod nodes;
-mod oidc;
 mod openapi;
-mod pending_logins;
-mod policy;
-mod preauthkeys;
-mod prune;
 mod recheck;
-mod reservations;
 mod routes;
-mod session;
-mod settings;
 mod state;
-mod tailnets;
-mod users;
+mod v1;
 mod v2;
 
 #[cfg(test)]
 mod conformance;
-#[cfg(test)]
-mod policy_tests;
 #[cfg(any(test, feature = "testing"))]
 #[allow(clippy::unwrap_used, reason = "helpers of tests")]
 pub mod testing;
@@ -86,13 +57,13 @@ use self::caller::Caller;
 
 use self::additional::Operator;
 pub use self::caller::LocalUser;
-pub use self::cluster::cluster_report;
 use self::credential::{AcceptsOauth, Credential};
 use self::error::{ApiError, ErrorKind};
 pub use self::front::{OpenRoutes, with_additional_tailnets};
 pub use self::limits::ApiLimits;
 use self::routes::Routes;
 pub use self::state::{Access, ApiState};
+pub use self::v1::cluster::cluster_report;
 use hydrascale_cluster::Cluster;
 use hydrascale_config::telemetry::{TRACEPARENT, continue_trace};
 use hydrascale_net::acceptor::Connection;
@@ -127,29 +98,29 @@ pub fn router(api: ApiState) -> Router {
 
 fn v1_routes() -> Routes {
     Routes::default()
-        .merge(health::routes())
-        .merge(session::routes())
-        .merge(member::routes())
-        .merge(audit::routes())
-        .merge(users::routes())
-        .merge(creators::routes())
-        .merge(reservations::routes())
-        .merge(oidc::routes())
-        .merge(preauthkeys::routes())
-        .merge(apikeys::routes())
-        .merge(nodes::routes())
-        .merge(prune::routes())
-        .merge(inventory::routes())
-        .merge(logins::routes())
-        .merge(device_approval::routes())
-        .merge(settings::routes())
-        .merge(dns::routes())
-        .merge(policy::routes())
-        .merge(access::routes())
-        .merge(migration::routes())
-        .merge(certificate::routes())
-        .merge(cluster::routes())
-        .merge(tailnets::routes())
+        .merge(v1::health::routes())
+        .merge(v1::session::routes())
+        .merge(v1::member::routes())
+        .merge(v1::audit::routes())
+        .merge(v1::users::routes())
+        .merge(v1::creators::routes())
+        .merge(v1::reservations::routes())
+        .merge(v1::oidc::routes())
+        .merge(v1::preauthkeys::routes())
+        .merge(v1::apikeys::routes())
+        .merge(v1::nodes::routes())
+        .merge(v1::prune::routes())
+        .merge(v1::inventory::routes())
+        .merge(v1::logins::routes())
+        .merge(v1::device_approval::routes())
+        .merge(v1::settings::routes())
+        .merge(v1::dns::routes())
+        .merge(v1::policy::routes())
+        .merge(v1::access::routes())
+        .merge(v1::migration::routes())
+        .merge(v1::certificate::routes())
+        .merge(v1::cluster::routes())
+        .merge(v1::tailnets::routes())
 }
 
 /// Authenticates a request and passes it to its handler, or responds with an error.

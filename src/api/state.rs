@@ -15,9 +15,9 @@ use tokio::sync::Mutex;
 
 use super::additional::{Additional, Operator};
 use super::error::{ApiError, ErrorKind};
-use super::inventory::Chunks;
 use super::limits::ApiLimits;
-use super::node_list::NodeList;
+use crate::v1::inventory::Chunks;
+use crate::v1::node_list::NodeList;
 
 /// Callers that may use the API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

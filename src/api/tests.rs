@@ -8,6 +8,8 @@ mod headplane;
 mod least_privilege;
 mod limits;
 pub(crate) mod permissions;
+#[cfg(test)]
+mod policy;
 mod presence;
 mod prune;
 mod scopes;

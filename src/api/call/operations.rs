@@ -17,7 +17,7 @@ use hydrascale_types::{ReplicaId, TailnetId};
 
 use super::Call;
 use crate::error::{ApiError, ApiResult, ErrorKind};
-use crate::tailnets::first_is_fixed;
+use crate::v1::tailnets::first_is_fixed;
 
 /// Time by which the record of a token's creator outlasts the token, whose expiry another clock sets.
 const RECORD_MARGIN: Duration = Duration::from_secs(60);

@@ -20,8 +20,8 @@ use tokio::sync::Mutex;
 
 use super::Call;
 use crate::error::{ApiError, ApiResult, ErrorKind};
-use crate::inventory::Chunks;
-use crate::node_list::NodeList;
+use crate::v1::inventory::Chunks;
+use crate::v1::node_list::NodeList;
 
 impl Call {
     /// Returns the newest state of this replica, which includes the proposals of this call.
@@ -109,7 +109,7 @@ impl Call {
 
     /// Returns the findings about DNS profiles.
     pub(crate) async fn profile_warnings(&self, state: &State) -> Vec<Finding> {
-        crate::dns::profile_warnings(&self.api.cluster, state).await
+        crate::v1::dns::profile_warnings(&self.api.cluster, state).await
     }
 
     pub(crate) fn history(&self) -> ClusterHistory {

@@ -24,8 +24,8 @@ use crate::body::RawBody;
 use crate::call::Call;
 use crate::error::{ApiError, ApiResult, ErrorKind};
 use crate::list_edit::ListEdit;
-use crate::nodes;
 use crate::routes::{Path, Routes};
+use crate::v1::nodes;
 
 /// Lifetime of a key whose expiry is enabled in a tailnet without `node.expiry`: Tailscale's default.
 const KEY_LIFE: Duration = Duration::from_secs(180 * 24 * 3600);

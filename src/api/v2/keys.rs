@@ -26,12 +26,12 @@ use hydrascale_types::{Timestamp, UserId};
 
 use crate::call::Call;
 use crate::caller::Caller;
-use crate::creators::deletion_warnings;
 use crate::credential::new_secret;
 use crate::error::{ApiError, ApiResult, ErrorKind};
-use crate::nodes::permissions;
-use crate::preauthkeys::describe;
 use crate::routes::{Path, Routes};
+use crate::v1::creators::deletion_warnings;
+use crate::v1::nodes::permissions;
+use crate::v1::preauthkeys::describe;
 
 /// Default lifetime of a pre-auth key, as in Tailscale's API, unless the maximum is lower.
 const DEFAULT_LIFETIME: Duration = Duration::from_hours(90 * 24);

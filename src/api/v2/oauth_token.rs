@@ -26,7 +26,7 @@ use super::token_exchange::exchange;
 use crate::credential::{new_secret, read_basic};
 use crate::error::{ApiError, ErrorKind};
 use crate::state::ApiState;
-use crate::tailnets;
+use crate::v1::tailnets;
 
 pub(crate) const TOKEN_PATH: &str = "/api/v2/oauth/token";
 pub(crate) const EXCHANGE_PATH: &str = "/api/v2/oauth/token-exchange";

@@ -18,9 +18,9 @@ use crate::blocking::run_blocking;
 use crate::body::RawBody;
 use crate::call::Call;
 use crate::error::{ApiError, ApiResult};
-use crate::nodes::unreadable_policy;
-use crate::policy::{self, DEFAULT_POLICY, current_text, formatted_etag};
 use crate::routes::{Path, Routes};
+use crate::v1::nodes::unreadable_policy;
+use crate::v1::policy::{self, DEFAULT_POLICY, current_text, formatted_etag};
 
 const JSON: &str = "application/json";
 const HUJSON: &str = "application/hujson";

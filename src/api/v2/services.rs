@@ -12,8 +12,8 @@ use hydrascale_state::{Service, State};
 
 use crate::call::Call;
 use crate::error::{ApiError, ApiResult};
-use crate::nodes::check_tags_defined;
 use crate::routes::{Path, Routes};
+use crate::v1::nodes::check_tags_defined;
 
 pub(super) fn routes() -> Routes {
     Routes::default()

@@ -14,7 +14,7 @@ use crate::call::Call;
 use crate::credential::new_secret;
 use crate::error::{ApiError, ApiResult};
 use crate::routes::{Path, Routes};
-use crate::tailnets::{create_tailnet, default_domain};
+use crate::v1::tailnets::{create_tailnet, default_domain};
 
 /// ID of the only organization.
 const ORGANIZATION: &str = "1";

@@ -13,7 +13,7 @@ use crate::body::parse_role;
 use crate::call::Call;
 use crate::error::{ApiError, ApiResult};
 use crate::routes::{Path, Routes};
-use crate::users;
+use crate::v1::users;
 
 pub(super) fn routes() -> Routes {
     Routes::default()

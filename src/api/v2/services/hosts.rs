@@ -13,11 +13,11 @@ use hydrascale_state::{Availability, Node, Service, State};
 use hydrascale_types::NodeId;
 
 use super::find;
-use crate::c2n;
 use crate::call::Call;
 use crate::error::ApiResult;
-use crate::nodes::permissions;
 use crate::routes::{Path, Routes};
+use crate::v1::c2n;
+use crate::v1::nodes::permissions;
 
 pub(super) fn routes() -> Routes {
     Routes::default()

@@ -1,0 +1,30 @@
+//! Handlers of the REST API v1, one module per resource.
+
+pub(crate) mod access;
+pub(crate) mod apikeys;
+mod attributes;
+pub(crate) mod audit;
+pub(crate) mod c2n;
+pub(crate) mod certificate;
+pub(crate) mod cluster;
+pub(crate) mod creators;
+pub(crate) mod device_approval;
+pub(crate) mod dns;
+pub(crate) mod health;
+pub(crate) mod inventory;
+mod links;
+pub(crate) mod logins;
+pub(crate) mod member;
+pub(crate) mod migration;
+pub(crate) mod node_list;
+pub(crate) mod nodes;
+pub(crate) mod oidc;
+mod pending_logins;
+pub(crate) mod policy;
+pub(crate) mod preauthkeys;
+pub(crate) mod prune;
+pub(crate) mod reservations;
+pub(crate) mod session;
+pub(crate) mod settings;
+pub(crate) mod tailnets;
+pub(crate) mod users;

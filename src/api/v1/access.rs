@@ -1,0 +1,194 @@
+//! Routes under `/access`. Apply does not read the policy, so a command names the requesters and
+//! approvers that match its users.
+
+mod groups;
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hydrascale_api_types::NoBody;
+use hydrascale_api_types::access::{
+    self as endpoints, AccessRequestJson, AccessRequests, NewGrant, NewRequest, RequestState,
+};
+use hydrascale_policy::Permissions;
+use hydrascale_proto::state::v1::{
+    AccessRequest, AccessState, DecideAccess, GrantAccess, MatchedSelectors, RequestAccess,
+};
+use hydrascale_state::rights::{Area, Rights};
+use hydrascale_state::{State, User, is_listed, lifetime_text};
+use hydrascale_types::{Timestamp, UserId};
+
+use super::nodes::permissions;
+use crate::blocking::run_blocking;
+use crate::body::parse_id;
+use crate::call::Call;
+use crate::caller::Caller;
+use crate::error::{ApiError, ApiResult};
+use crate::routes::{Path, Routes};
+
+const CONNECTIONS_CAN_LAST: &str = "TCP connections that are open at the end of this access can \
+    last, because another rule keeps the nodes connected; new ones are refused on time";
+
+pub(crate) fn routes() -> Routes {
+    Routes::default()
+        .merge(groups::routes())
+        .serve(endpoints::LIST_ACCESS_REQUESTS, list)
+        .serve(endpoints::REQUEST_ACCESS, request)
+        .serve(endpoints::GET_ACCESS_REQUEST, get)
+        .serve(endpoints::APPROVE_ACCESS, decide::<{ AccessState::Active as i32 }>)
+        .serve(endpoints::DENY_ACCESS, decide::<{ AccessState::Denied as i32 }>)
+        .serve(endpoints::REVOKE_ACCESS, decide::<{ AccessState::Ended as i32 }>)
+        .serve(endpoints::GRANT_ACCESS, grant)
+}
+
+/// Requests and groups as one caller sees them.
+struct View<'a> {
+    state: &'a State,
+    permissions: Permissions,
+    caller: &'a Caller,
+}
+
+impl<'a> View<'a> {
+    async fn new(call: &'a Call, state: &'a State) -> ApiResult<Self> {
+        let permissions = permissions(call, state).await?;
+        Ok(Self { state, permissions, caller: call.caller() })
+    }
+
+    /// Returns the requesters and approvers of a group that match a user.
+    fn matched(&self, group: &str, user: Option<&User>) -> Vec<String> {
+        let found = self.state.requestable_group(group).zip(user);
+        found.map_or_else(Vec::new, |(group, user)| self.permissions.matched_parties(group, user))
+    }
+
+    fn selectors(&self, group: &str, requester: Option<&User>) -> Option<MatchedSelectors> {
+        Some(MatchedSelectors {
+            policy_version: self.state.current_policy_version(),
+            of_caller: self.matched(group, self.caller.person().ok()),
+            of_requester: self.matched(group, requester),
+        })
+    }
+
+    fn reads_all(&self) -> bool {
+        self.caller.rights().covers(Rights::read(Area::Policy))
+    }
+
+    fn is_approver(&self, group: &str) -> bool {
+        let matched = self.matched(group, self.caller.person().ok());
+        let declared = self.state.requestable_group(group);
+        self.caller.rights().covers(Rights::write(Area::Policy))
+            || declared.is_some_and(|declared| is_listed(&declared.approvers, &matched))
+    }
+
+    /// Returns `None` for a request that the caller may not see.
+    fn show(&self, (user, request): (&User, &AccessRequest)) -> Option<AccessRequestJson> {
+        let is_own = self.caller.authority.user() == Some(user.id);
+        let can_decide = !is_own && self.is_approver(&request.group);
+        let until = Some(Timestamp::from_unix_ms(request.until_ms));
+        let (state, until) = match request.state() {
+            AccessState::Waiting => (RequestState::Waiting, until),
+            AccessState::Active => (RequestState::Active, until),
+            AccessState::Denied => (RequestState::Denied, None),
+            AccessState::Ended => (RequestState::Ended, None),
+        };
+        (is_own || can_decide || self.reads_all()).then(|| AccessRequestJson {
+            id: request.id.to_string(),
+            user: user.login_name(),
+            user_name: user.name.clone(),
+            group: request.group.clone(),
+            reason: request.reason.clone(),
+            duration_ms: request.duration_ms,
+            created_at: Timestamp::from_unix_ms(request.created_at_ms),
+            decided_by: request.decided_by.clone(),
+            warnings: Vec::new(),
+            state,
+            until,
+            is_own,
+            can_decide,
+        })
+    }
+}
+
+/// Returns a state without the access whose time has passed, which a stale read may still have.
+fn at_present(call: &Call) -> Arc<State> {
+    let state = call.state();
+    state.without_expired_access(call.now()).map_or(state, Arc::new)
+}
+
+async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<AccessRequests> {
+    let state = at_present(&call);
+    let view = View::new(&call, &state).await?;
+    let mut all = Vec::from_iter(state.access_requests());
+    all.sort_by_key(|(_, request)| Reverse(request.id));
+    let requests = all.into_iter().filter_map(|request| view.show(request)).collect();
+    Ok(AccessRequests { requests })
+}
+
+async fn get(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<AccessRequestJson> {
+    respond(&call, parse_id(&id, "path.requestId")?).await
+}
+
+async fn respond(call: &Call, id: u64) -> ApiResult<AccessRequestJson> {
+    let input = call.netmap_input().await?;
+    let view = View::new(call, &input.state).await?;
+    let found = input.state.access_request(id).and_then(|request| view.show(request));
+    let missing =
+        || ApiError::not_found(format!("there is no access request {id}: see `access list`"));
+    let mut json = found.ok_or_else(missing)?;
+    let input = Arc::clone(&input);
+    if json.can_decide
+        && json.state != RequestState::Denied
+        && run_blocking(move || input.connections_can_outlast(id)).await?
+    {
+        json.warnings.push(CONNECTIONS_CAN_LAST.to_owned());
+    }
+    Ok(json)
+}
+
+fn audit_target(user: &User, group: &str, duration_ms: u64, reason: &str) -> String {
+    let time = lifetime_text(Duration::from_millis(duration_ms));
+    format!("{}, {group:.80} for {time}: {reason}", user.audit_name())
+}
+
+async fn request(mut call: Call, _: Path<0>, body: NewRequest) -> ApiResult<AccessRequestJson> {
+    let state = call.state();
+    let NewRequest { group, reason, duration_ms } = body;
+    call.set_target(audit_target(call.caller().person()?, &group, duration_ms, &reason));
+    let matched = View::new(&call, &state).await?.selectors(&group, None);
+    let op = RequestAccess { group, reason, duration_ms, matched };
+    let done = call.propose(op).await?;
+    respond(&call, done.id).await
+}
+
+async fn decide<const NEXT: i32>(
+    mut call: Call,
+    [id]: Path<1>,
+    _: NoBody,
+) -> ApiResult<AccessRequestJson> {
+    let state = call.state();
+    let id = parse_id(&id, "path.requestId")?;
+    let found = state.access_request(id);
+    if let Some((user, request)) = found {
+        call.set_target(audit_target(user, &request.group, request.duration_ms, &request.reason));
+    }
+    let group = found.map_or("", |(_, request)| &request.group);
+    let view = View::new(&call, &state).await?;
+    let matched = view.selectors(group, found.map(|(user, _)| user));
+    let op = DecideAccess { id, state: NEXT, matched };
+    call.propose(op).await?;
+    respond(&call, id).await
+}
+
+async fn grant(mut call: Call, _: Path<0>, body: NewGrant) -> ApiResult<AccessRequestJson> {
+    let state = call.state();
+    let NewGrant { user, group, reason, duration_ms } = body;
+    let user_id = parse_id(user.as_str(), "body.user")?;
+    if let Some(user) = state.user(UserId(user_id)) {
+        call.set_target(audit_target(user, &group, duration_ms, &reason));
+    }
+    let op = GrantAccess { user_id, group, reason, duration_ms };
+    let done = call.propose(op).await?;
+    respond(&call, done.id).await
+}

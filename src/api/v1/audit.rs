@@ -1,0 +1,74 @@
+//! Route `GET /audit`.
+
+use hydrascale_api_types::NoBody;
+use hydrascale_api_types::audit::{self as endpoints, AuditRecord, AuditResult, RecordsResponse};
+use hydrascale_proto::state::v1::AuditRow;
+use hydrascale_state::State;
+use hydrascale_types::Timestamp;
+
+use crate::blocking::run_blocking;
+use crate::body::Params;
+use crate::call::Call;
+use crate::error::{ApiError, ApiResult};
+use crate::routes::{Path, Routes};
+
+/// Default number of records in a page.
+const LIMIT: usize = 100;
+/// Maximum number of records in a page, which then usually has less than 1 MB.
+const LIMIT_MAX: usize = 1000;
+
+pub(crate) fn routes() -> Routes {
+    Routes::default().serve(endpoints::LIST_AUDIT_RECORDS, list)
+}
+
+/// Lists records, the newest first; with `after`, the oldest first.
+async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<RecordsResponse> {
+    let state = call.state();
+    let params = call.params()?;
+    run_blocking(move || build_page(&state, &params)).await?
+}
+
+fn build_page(state: &State, params: &Params) -> ApiResult<RecordsResponse> {
+    let limit = params.parsed("limit", "a whole number")?.unwrap_or(LIMIT);
+    if !(1..=LIMIT_MAX).contains(&limit) {
+        let detail = format!("invalid limit {limit}: must be between 1 and {LIMIT_MAX}");
+        return Err(ApiError::bad_request(detail).at("query.limit"));
+    }
+    let log = state.audit_log();
+    let before = params.id("before")?.unwrap_or(u64::MAX);
+    let rows: Box<dyn Iterator<Item = &AuditRow>> = match params.parsed("after", "an id")? {
+        Some(after) => Box::new(log.after(after).take_while(|row| row.id < before)),
+        None => Box::new(log.before(before)),
+    };
+    let mut found = rows.map(AuditRecord::new).filter(build_filter(params)?);
+    let records: Vec<AuditRecord> = found.by_ref().take(limit).collect();
+    let last = records.last().filter(|_| found.next().is_some());
+    let next = last.map(|record| record.id.clone());
+    Ok(RecordsResponse { records, next })
+}
+
+/// Returns the conditions of the query. `actor`, `action` and `target` match substrings.
+fn build_filter(params: &Params) -> ApiResult<impl Fn(&AuditRecord) -> bool> {
+    let result = match params.text("result") {
+        None => None,
+        Some("done") => Some(AuditResult::Done),
+        Some("requested") => Some(AuditResult::Requested),
+        Some("refused") => Some(AuditResult::Refused),
+        Some(_) => {
+            let detail = "result must be done, requested or refused";
+            return Err(ApiError::bad_request(detail).at("query.result"));
+        }
+    };
+    let since: Option<Timestamp> = params.parsed("since", "a time in RFC 3339")?;
+    let until: Option<Timestamp> = params.parsed("until", "a time in RFC 3339")?;
+    Ok(move |record: &AuditRecord| {
+        let has = |name, text: &str| params.text(name).is_none_or(|part| text.contains(part));
+        Some(record.time) >= since
+            && until.is_none_or(|until| record.time <= until)
+            && result.is_none_or(|result| record.result == result)
+            && params.text("source").is_none_or(|source| record.source == source)
+            && has("actor", &record.actor)
+            && has("action", &record.action)
+            && has("target", &record.target)
+    })
+}

@@ -1,0 +1,243 @@
+//! Routes that show what a credential or a person has created, and that revoke it.
+
+use hydrascale_api_types::creators::{
+    self as endpoints, EntityJson, LeftoverJson, LeftoversResponse, LineageResponse,
+    OffboardRequest, OffboardResponse, RevokeRequest, RevokeResponse, SecretResponse,
+};
+use hydrascale_api_types::{Empty, NoBody, Warnings};
+use hydrascale_proto::state::v1::{ConfirmSecret, OffboardUser, RevokeStolen, RotateClientSecret};
+use hydrascale_state::secret::{SecretKind, SecretText};
+use hydrascale_state::{Entity, State, User};
+use hydrascale_types::{Timestamp, UserId};
+
+use super::nodes::permissions;
+use crate::body::parse_id;
+use crate::call::Call;
+use crate::error::{ApiError, ApiResult};
+use crate::routes::{Path, Routes};
+
+/// Maximum number of creators in a response. A key that replaces itself every day has a long chain.
+const CREATORS_MAX: usize = 64;
+
+pub(crate) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::GET_LINEAGE, lineage)
+        .serve(endpoints::REVOKE_STOLEN, revoke_stolen)
+        .serve(endpoints::CONFIRM_SECRET, confirm)
+        .serve(endpoints::ROTATE_CLIENT_SECRET, rotate)
+        .serve(endpoints::LIST_LEFTOVERS, leftovers)
+        .serve(endpoints::OFFBOARD_USER, offboard)
+}
+
+async fn lineage(call: Call, [entity]: Path<1>, _: NoBody) -> ApiResult<LineageResponse> {
+    let state = call.state();
+    let entity = find(&state, &entity)?;
+    let now = call.now();
+    let render = |entity: &Entity| render(&state, entity, now);
+    let mut rows = Vec::from_iter(state.lineage(&entity));
+    let first_caller = rows.last().map(|row| row.actor.clone()).unwrap_or_default();
+    if rows.len() > CREATORS_MAX + 1 {
+        rows.drain(CREATORS_MAX..rows.len() - 1);
+    }
+    let creators = rows.iter().skip(1).filter_map(|row| row.entity.parse().ok());
+    Ok(LineageResponse {
+        entity: render(&entity),
+        creators: creators.map(|creator| render(&creator)).collect(),
+        first_caller,
+        responsible: state.person_of(&entity).map(|id| render(&Entity::User(id))),
+        descendants: active_descendants(&state, &entity, now).iter().map(render).collect(),
+    })
+}
+
+async fn revoke_stolen(
+    mut call: Call,
+    [entity]: Path<1>,
+    RevokeRequest { with_nodes }: RevokeRequest,
+) -> ApiResult<RevokeResponse> {
+    let before = call.newest_state();
+    let now = call.now();
+    let entity = find(&before, &entity)?;
+    call.set_target(render(&before, &entity, now).name);
+    let credential = entity.to_string();
+    let op = RevokeStolen { credential, with_nodes };
+    call.propose(op).await?;
+    let mut all =
+        Vec::from_iter(Some(entity.clone()).filter(|candidate| before.is_active(candidate, now)));
+    all.extend(active_descendants(&before, &entity, now));
+    let (remaining, ended) = outcome(&call, &before, &all);
+    Ok(RevokeResponse { ended, remaining })
+}
+
+/// Splits entities of an earlier state into those that are still active, and those that have ended.
+fn outcome(call: &Call, before: &State, all: &[Entity]) -> (Vec<EntityJson>, Vec<EntityJson>) {
+    let after = call.newest_state();
+    let now = call.now();
+    let rendered = all.iter().map(|entity| EntityJson {
+        active: after.is_active(entity, now),
+        ..render(before, entity, now)
+    });
+    rendered.partition(|entity| entity.active)
+}
+
+async fn confirm(mut call: Call, [entity]: Path<1>, _: NoBody) -> ApiResult<Empty> {
+    let state = call.state();
+    let entity = find(&state, &entity)?;
+    call.set_target(render(&state, &entity, call.now()).name);
+    let credential = entity.to_string();
+    call.propose(ConfirmSecret { credential }).await?;
+    Ok(Empty {})
+}
+
+async fn rotate(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<SecretResponse> {
+    let state = call.state();
+    let unknown =
+        || ApiError::not_found("there is no OAuth client with this id: see `oauth-clients list`");
+    let pepper =
+        state.secret_pepper().filter(|_| state.oauth_client(&id).is_some()).ok_or_else(unknown)?;
+    let secret = SecretText::with_prefix(SecretKind::OauthClient, &id, &rand::random());
+    let secret_hash = secret.hash(pepper).to_vec().into();
+    call.propose(RotateClientSecret { id, secret_hash }).await?;
+    let key = secret.expose().to_string();
+    Ok(SecretResponse { key })
+}
+
+async fn leftovers(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<LeftoversResponse> {
+    let state = call.state();
+    let user = find_user(&state, &id)?;
+    let now = call.now();
+    let leftovers = state.leftovers(user.id).into_iter().map(|leftover| LeftoverJson {
+        entity: EntityJson {
+            kind: state.kind_of_leftover(&leftover.entity).to_owned(),
+            ..render(&state, &leftover.entity, now)
+        },
+        personal: leftover.is_personal,
+        through: leftover.through.map(|client| client.to_string()),
+    });
+    Ok(LeftoversResponse {
+        leftovers: leftovers.filter(|leftover| leftover.entity.active).collect(),
+        mentions: permissions(&call, &state).await?.mentions(user),
+    })
+}
+
+async fn offboard(
+    mut call: Call,
+    [id]: Path<1>,
+    body: OffboardRequest,
+) -> ApiResult<OffboardResponse> {
+    let before = call.newest_state();
+    let now = call.now();
+    let user = find_user(&before, &id)?;
+    let successor = body.successor.map(|successor| parse_id(successor.as_str(), "body.successor"));
+    let own = call.caller().authority.user().filter(|own| *own != user.id);
+    let op = OffboardUser {
+        user_id: user.id.0,
+        end: body.revoke,
+        hand_over: body.hand_over,
+        successor_id: successor.transpose()?.or_else(|| own.map(|id| id.0)),
+    };
+    let end = op.end.join(" ");
+    let hand_over = op.hand_over.join(" ");
+    call.extend_target(&format!("end [{end}], hand over [{hand_over}]"));
+    let mentions = permissions(&call, &before).await?.mentions(user);
+    call.propose(op).await?;
+    let all = before.leftovers(user.id).into_iter().map(|leftover| leftover.entity);
+    let all = Vec::from_iter(all.filter(|entity| before.is_active(entity, now)));
+    let (kept, ended) = outcome(&call, &before, &all);
+    let after = call.newest_state();
+    let seen = after
+        .exposed_secrets(now)
+        .filter(|secret| secret.1 == user.id)
+        .map(|(entity, user)| after.exposure_warning(&entity, user).to_string());
+    let mentions = mentions
+        .iter()
+        .map(|place| format!("the policy names the user at {place}: remove the name"));
+    let warnings = seen.chain(mentions).collect();
+    Ok(OffboardResponse { ended, kept, warnings })
+}
+
+/// Returns a warning if the plain deletion of a credential leaves what it has created.
+pub(crate) fn deletion_warnings(call: &Call, entity: &Entity) -> Warnings {
+    let left = active_descendants(&call.newest_state(), entity, call.now());
+    let count = |kind| left.iter().filter(|leftover| leftover.kind() == kind).count();
+    let counts = Entity::KINDS.map(|kind| (count(kind), kind));
+    let kinds = counts.iter().filter(|(count, _)| *count > 0);
+    let kinds = Vec::from_iter(kinds.map(|(count, kind)| format!("{count} of the kind {kind}")));
+    let warning = format!(
+        "what {entity} has created stays: {}; if it was stolen, run `credentials revoke {entity}`",
+        kinds.join(", ")
+    );
+    let warnings = Vec::from_iter((!left.is_empty()).then_some(warning));
+    Warnings { warnings }
+}
+
+fn active_descendants(state: &State, entity: &Entity, now: Timestamp) -> Vec<Entity> {
+    let mut descendants = state.descendants(entity);
+    descendants.retain(|descendant| state.is_active(descendant, now));
+    descendants
+}
+
+/// Finds an entity, also a deleted one that has descendants. An API key can be named by its prefix,
+/// as in the audit log.
+fn find(state: &State, text: &str) -> ApiResult<Entity> {
+    let name = text.strip_prefix("api-key:").map(|id| format!("API key {id}"));
+    let named = name.and_then(|name| state.creations().find(|row| row.name == name));
+    let parsed = named.map_or(text, |row| &row.entity).parse::<Entity>();
+    let entity =
+        parsed.map_err(|error| ApiError::bad_request(error.to_string()).at("path.entity"))?;
+    let is_user = matches!(entity, Entity::User(id) if state.user(id).is_some());
+    if state.creation(&entity).is_none() && !is_user {
+        let kind = entity.kind();
+        let detail =
+            format!("there is no {kind} with this id, and none that has left anything behind");
+        return Err(ApiError::not_found(detail));
+    }
+    Ok(entity)
+}
+
+fn find_user<'a>(state: &'a State, id: &str) -> ApiResult<&'a User> {
+    let id = UserId(parse_id(id, "path.id")?);
+    let user = state.user(id).map(AsRef::as_ref);
+    user.ok_or_else(|| ApiError::not_found(format!("there is no user {id}")))
+}
+
+fn render(state: &State, entity: &Entity, now: Timestamp) -> EntityJson {
+    let former = || state.creation(entity).map(|row| row.name.clone());
+    let name = state.name_of(entity).or_else(former);
+    EntityJson {
+        id: entity.to_string(),
+        kind: entity.kind().to_owned(),
+        name: name.unwrap_or_else(|| entity.to_string()),
+        details: details(state, entity).unwrap_or_default(),
+        active: state.is_active(entity, now),
+    }
+}
+
+fn details(state: &State, entity: &Entity) -> Option<String> {
+    let (description, user, lists): (&str, _, [&[String]; 2]) = match entity {
+        Entity::ApiKey(id) => {
+            let key = state.api_key(*id)?;
+            (&key.description, key.user_id, [&key.scopes, &[]])
+        }
+        Entity::AuthKey(id) => {
+            let key = state.pre_auth_key(*id)?;
+            (&key.description, key.user_id.filter(|_| !key.is_tagged()), [&key.tags, &[]])
+        }
+        Entity::Client(id) => {
+            let client = state.oauth_client(id)?;
+            (&client.description, None, [&client.scopes, &client.tags])
+        }
+        Entity::Node(id) => {
+            let node = state.node(*id)?;
+            ("", node.user_id, [&node.tags, &[]])
+        }
+        Entity::User(_) | Entity::Webhook(_) | Entity::JoinToken(_) | Entity::Approval(..) => {
+            return None;
+        }
+    };
+    let user = user.and_then(|id| state.name_of(&Entity::User(id)));
+    let parts = [description.to_owned(), user.unwrap_or_default(), lists.concat().join(" ")];
+    Some(Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join(", "))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,119 @@
+//! Routes under `/settings`. Apply checks who may change each setting, and the operator's limits.
+
+use hydrascale_api_types::NoBody;
+use hydrascale_api_types::settings::{
+    self as endpoints, SettingChanges, SettingJson, SettingList, SettingSource,
+};
+use hydrascale_config::{SettingError, find_setting, parse_setting};
+use hydrascale_proto::state::v1::{ChangeSettings, SettingChange};
+use hydrascale_state::settings::{Setting, Source};
+use hydrascale_state::{Settings, State};
+use serde_json::Value;
+
+use crate::call::Call;
+use crate::error::{ApiError, ApiResult};
+use crate::routes::{Path, Routes};
+
+pub(crate) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::LIST_SETTINGS, list)
+        .serve(endpoints::CHANGE_SETTINGS, change)
+}
+
+async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<SettingList> {
+    Ok(show(&call, &call.state()))
+}
+
+async fn change(
+    mut call: Call,
+    _: Path<0>,
+    SettingChanges(body): SettingChanges,
+) -> ApiResult<SettingList> {
+    if body.is_empty() {
+        return Err(ApiError::bad_request("the request has no setting: add a key and its value"));
+    }
+    let changes = body
+        .iter()
+        .map(|(key, value)| parse_change(key, value))
+        .collect::<Result<_, _>>()
+        .map_err(|error| ApiError::bad_request(error.to_string()))?;
+    call.set_target(Value::Object(body.clone()).to_string());
+    call.propose(ChangeSettings { changes }).await?;
+    let mut list = show(&call, &call.newest_state());
+    list.settings.retain(|setting| body.contains_key(&setting.key));
+    Ok(list)
+}
+
+fn parse_change(key: &str, value: &Value) -> Result<SettingChange, SettingError> {
+    let setting = find_setting(key)?;
+    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let value = (!value.is_null()).then(|| parse_setting(setting, &text)).transpose()?;
+    Ok(SettingChange { key: key.to_owned(), value })
+}
+
+fn show(call: &Call, state: &State) -> SettingList {
+    let values = call.streams().config().features.settings(state);
+    let defaults = Settings::default();
+    let describe = |setting: Setting| {
+        let value = values.get(setting);
+        let default = defaults.get(setting);
+        let source = if state.setting_source(setting) == Some(Source::Api) {
+            SettingSource::Api
+        } else if value != default && state.is_first() {
+            SettingSource::File
+        } else {
+            SettingSource::Default
+        };
+        SettingJson {
+            key: setting.key().to_owned(),
+            value: setting.format(value),
+            source,
+            default: setting.format(default),
+            limit: state.setting_limit(setting).map(|limit| setting.format(limit)),
+            set_by: setting.definition().set_by.to_string(),
+            description: setting.definition().description.to_owned(),
+        }
+    };
+    SettingList { settings: Setting::all().map(describe).collect() }
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_proto::state::v1;
+    use hydrascale_state::testing::settings;
+    use serde_json::json;
+
+    use crate::testing::TestTailnet;
+
+    async fn show(tailnet: &TestTailnet, key: &str) -> [String; 2] {
+        let list = tailnet.ok("GET", "/settings", json!({})).await;
+        let found = list["settings"].as_array().unwrap().iter().find(|row| row["key"] == key);
+        ["value", "source"].map(|field| found.unwrap()[field].as_str().unwrap().to_owned())
+    }
+
+    #[tokio::test]
+    async fn a_value_comes_from_the_api_or_else_the_file_or_else_the_default() {
+        const KEY: &str = "node.max_per_user";
+        let tailnet = TestTailnet::new().await;
+        assert_eq!(show(&tailnet, KEY).await, ["0", "default"]);
+        let settings = Some(v1::Settings { nodes_per_user_max: 5, ..settings() });
+        tailnet.propose(v1::UpdateSettings { settings }).await;
+        let warnings = tailnet.cluster.report().warnings;
+        tailnet.ok("PATCH", "/settings", json!({KEY: 3})).await;
+        assert_eq!(show(&tailnet, KEY).await, ["3", "api"]);
+        assert_eq!(tailnet.cluster.report().warnings, warnings);
+        tailnet.ok("PATCH", "/settings", json!({KEY: null})).await;
+        assert_eq!(show(&tailnet, KEY).await, ["5", "file"]);
+    }
+
+    #[tokio::test]
+    async fn one_wrong_key_or_value_rejects_the_whole_request() {
+        let tailnet = TestTailnet::new().await;
+        for key in ["oidc.issuer", "policy.path", "prefixes.v4", "node.prune_after"] {
+            let body = json!({"node.expiry": "1d", key: "1h"});
+            let (status, error) = tailnet.call("PATCH", "/settings", Some(body)).await;
+            assert!(status == 400 && error.to_string().contains(key), "{error}");
+        }
+        assert_eq!(show(&tailnet, "node.expiry").await, ["0", "default"]);
+    }
+}

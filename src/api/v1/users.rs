@@ -1,0 +1,162 @@
+//! Routes under `/user`.
+
+use hydrascale_api_types::users::{self as endpoints, CreateRequest, UserResponse, UsersResponse};
+use hydrascale_api_types::{NoBody, UserJson, Warnings};
+use hydrascale_config::{OidcConfig, ProviderConfig};
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{
+    CreateUser, DestroyUser, RenameUser, SetUserRole, SetUserSuspended, SuspendedBy,
+};
+use hydrascale_state::rights::{Area, Rights};
+use hydrascale_state::{Name, State, User, UserRole};
+use hydrascale_types::UserId;
+
+use super::policy::new_policy_warnings;
+use crate::body::{checked_text, parse_id, parse_role};
+use crate::call::Call;
+use crate::error::{ApiError, ApiResult, ErrorKind};
+use crate::routes::{Path, Routes};
+
+pub(crate) fn routes() -> Routes {
+    Routes::default()
+        .serve(endpoints::LIST_USERS, list)
+        .serve(endpoints::CREATE_USER, create)
+        .serve(endpoints::DELETE_USER, destroy)
+        .serve(endpoints::RENAME_USER, rename)
+        .serve(endpoints::SET_USER_ROLE, set_role)
+        .serve(endpoints::LINK_USERS, super::links::link)
+        .serve(endpoints::SUSPEND_USER, set_suspended::<true>)
+        .serve(endpoints::RESTORE_USER, set_suspended::<false>)
+}
+
+/// Lists users. Of several filters, only the first of name, e-mail and id is used.
+async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<UsersResponse> {
+    let state = call.state();
+    let params = call.params()?;
+    let id = params.id("id")?;
+    let can_write = |area| call.caller().rights().covers(Rights::write(area));
+    let locks_names = can_write(Area::Users) && !can_write(Area::Policy);
+    let users = state.users().filter(|user| {
+        if let Some(name) = params.text("name") {
+            // A user without a name is listed with the e-mail address as name.
+            user.name == name || user.name.is_empty() && user.email == name
+        } else if let Some(email) = params.text("email") {
+            user.email == email
+        } else {
+            id.is_none_or(|id| user.id.0 == id)
+        }
+    });
+    let oidc = call.oidc();
+    let users = users.map(|user| UserJson {
+        name_is_locked: locks_names && state.references_to(&Name::user(&user.name)).policy,
+        role_is_managed: provider_of_role(&oidc, user).is_some(),
+        ..UserJson::with_groups(user)
+    });
+    Ok(UsersResponse { users: users.collect() })
+}
+
+async fn create(call: Call, _: Path<0>, body: CreateRequest) -> ApiResult<UserResponse> {
+    let missing = || ApiError::bad_request("the user has no name").at("body.name");
+    let display_name = checked_text(body.display_name, "body.displayName")?;
+    let email = checked_text(body.email, "body.email")?;
+    let picture_url = checked_text(body.picture_url, "body.pictureUrl")?;
+    let is_sent = picture_url.is_empty() || hydrascale_netmap::picture_url(&picture_url).is_some();
+    let warning = (!is_sent).then(|| {
+        format!("clients do not get the picture {picture_url:?}: it is not an http or https URL")
+    });
+    let op = Op::CreateUser(CreateUser {
+        name: body.name.filter(|name| !name.is_empty()).ok_or_else(missing)?,
+        display_name,
+        email,
+        picture_url,
+        ..Default::default()
+    });
+    let done = call.propose(op).await?;
+    user_response(&call.newest_state(), UserId(done.id), Vec::from_iter(warning))
+}
+
+async fn rename(call: Call, [id, name]: Path<2>, _: NoBody) -> ApiResult<UserResponse> {
+    let before = call.state();
+    let user_id = parse_id(&id, "path.oldId")?;
+    call.propose(Op::RenameUser(RenameUser { user_id, name })).await?;
+    let after = call.newest_state();
+    let warnings = new_policy_warnings(&call, &before, &after).await?;
+    user_response(&after, UserId(user_id), warnings)
+}
+
+/// Sets the role of a user, which policies refer to as `autogroup:admin` and so on.
+async fn set_role(call: Call, [id, role]: Path<2>, _: NoBody) -> ApiResult<UserResponse> {
+    let user_id = parse_id(&id, "path.id")?;
+    let role = parse_role(&role, "path.role")?;
+    propose_role(&call, user_id, role).await?;
+    user_response(&call.newest_state(), UserId(user_id), Vec::new())
+}
+
+pub(crate) async fn propose_role(call: &Call, user_id: u64, role: UserRole) -> ApiResult<()> {
+    let state = call.newest_state();
+    let oidc = call.oidc();
+    if let Some(user) = state.user(UserId(user_id))
+        && let Some(provider) = provider_of_role(&oidc, user)
+    {
+        let detail = format!(
+            "the role of this user follows {}.roles, and the next login or token refresh would \
+             undo the change: change the user's groups at the identity provider",
+            provider.block()
+        );
+        return Err(ApiError::new(ErrorKind::Forbidden, detail));
+    }
+    let role = role.into();
+    call.propose(Op::SetUserRole(SetUserRole { user_id, role })).await?;
+    Ok(())
+}
+
+/// Returns the identity provider whose groups decide the role of a user.
+fn provider_of_role<'a>(oidc: &'a OidcConfig, user: &User) -> Option<&'a ProviderConfig> {
+    let mut managing = oidc.providers.iter().filter(|provider| !provider.roles.is_empty());
+    managing.find(|provider| provider.has_user(user))
+}
+
+/// Sets or lifts the suspension by an administrator; suspensions by other sources stay.
+async fn set_suspended<const SUSPENDED: bool>(
+    call: Call,
+    [id]: Path<1>,
+    _: NoBody,
+) -> ApiResult<UserResponse> {
+    let user_id = parse_id(&id, "path.id")?;
+    propose_suspension(&call, user_id, SUSPENDED).await?;
+    user_response(&call.newest_state(), UserId(user_id), Vec::new())
+}
+
+pub(crate) async fn propose_suspension(
+    call: &Call,
+    user_id: u64,
+    suspended: bool,
+) -> ApiResult<()> {
+    let op = SetUserSuspended { user_id, by: SuspendedBy::Admin.into(), suspended };
+    call.propose(Op::SetUserSuspended(op)).await?;
+    Ok(())
+}
+
+async fn destroy(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Warnings> {
+    let before = call.state();
+    let user_id = parse_id(&id, "path.id")?;
+    let warnings = propose_deletion(&call, &before, user_id).await?;
+    Ok(Warnings { warnings })
+}
+
+/// Deletes a user, and returns the parts of the policy that lost their effect.
+pub(crate) async fn propose_deletion(
+    call: &Call,
+    before: &State,
+    user_id: u64,
+) -> ApiResult<Vec<String>> {
+    call.propose(Op::DestroyUser(DestroyUser { user_id })).await?;
+    new_policy_warnings(call, before, &call.newest_state()).await
+}
+
+fn user_response(state: &State, id: UserId, warnings: Vec<String>) -> ApiResult<UserResponse> {
+    let user = state.user(id).ok_or_else(|| {
+        ApiError::new(ErrorKind::Conflict, format!("user {id} was destroyed in the meantime"))
+    })?;
+    Ok(UserResponse { user: UserJson::with_groups(user), warnings })
+}
