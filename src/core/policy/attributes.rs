@@ -1,6 +1,9 @@
 //! Node attributes: `nodeAttrs`, the settings of the whole tailnet, and the settings of single
 //! nodes.
 
+pub(crate) mod known;
+pub(crate) mod update;
+
 use hydrascale_state::lock::LOCK_ATTRIBUTE;
 use hydrascale_state::{AttributeKind, Availability};
 use hydrascale_types::tailcfg::{CapMap, needs_escape};
@@ -8,9 +11,9 @@ use hydrascale_types::tailcfg::{CapMap, needs_escape};
 use super::applications::APP_CONNECTORS;
 use super::document::{Document, NodeAttr};
 use super::node_table::NodeTable;
-use super::resolved_terms::ResolvedTerms;
 use super::selector::{Role, Selector};
-use super::term::TermNo;
+use crate::plan::term::TermNo;
+use crate::selector::resolved_terms::ResolvedTerms;
 
 /// Attributes without a value that every node gets, whatever the policy says.
 pub const ATTRIBUTES_OF_ALL: [&str; 3] = [

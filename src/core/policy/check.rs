@@ -1,27 +1,29 @@
 //! Validation of a policy before it is set, and warnings.
 
 mod offline;
+mod run_tests;
+mod size;
+pub(crate) mod spelling;
 
 use std::collections::BTreeSet;
 use std::fmt;
 
 use hydrascale_state::{POLICY_BYTES_MAX, State};
-use hydrascale_syntax::hidden_characters;
 use hydrascale_syntax::hujson::{self, Kind};
-use hydrascale_syntax::{PolicyError, PolicyErrors, Position};
+use hydrascale_syntax::{PolicyError, PolicyErrors, Position, hidden_characters};
 use hydrascale_types::Timestamp;
 
 pub use self::offline::{OfflineCheck, check_offline};
+use self::run_tests::Outcome;
+use self::size::Size;
 use super::attributes::{DISABLE_HYBRID_HANDSHAKES, disables_hybrid_handshakes, harm, risk};
 use super::document::{Document, Text, tag_warning};
 use super::funnel::funnel_warnings;
-use super::known_attributes::attribute_warning;
 use super::node_table::NodeTable;
-use super::policy_users::PolicyUsers;
 use super::requestable::lasting_uses;
-use super::run_tests::{self, Outcome};
 use super::selector::{LocatedSelector, Selector};
-use super::size::Size;
+use crate::attributes::known::attribute_warning;
+use crate::node_table::policy_users::PolicyUsers;
 
 /// Number of warnings that are displayed; further ones are only counted.
 const SHOWN_MAX: usize = 100;

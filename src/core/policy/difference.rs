@@ -18,7 +18,7 @@ use self::affected::AffectedNodes;
 use self::comparison::{EngineComparison, have_equal_indexes, have_same_routes};
 use super::attributes::disables_hybrid_handshakes;
 use super::engine::Engine;
-use super::node_set::NodeSet;
+use crate::sets::node_set::NodeSet;
 
 /// Possible differences between two engines.
 #[derive(Debug)]

@@ -33,9 +33,9 @@ pub(super) use self::names::tag_warning;
 pub(super) use self::ssh::localpart_domain;
 use hydrascale_types::tailcfg::PortRange;
 
-use super::address_set::AddressSet;
 use super::posture::{Attributes, Posture};
 use super::selector::{LocatedSelector, Selector, SelectorError};
+use crate::sets::address_set::AddressSet;
 
 /// String with its position in the file.
 #[derive(Clone, Debug, PartialEq)]

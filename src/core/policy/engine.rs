@@ -18,15 +18,15 @@ use ipnet::IpNet;
 use super::document::Document;
 use super::funnel::Funnel;
 use super::login::LoginDecision;
-use super::node_set::NodeSet;
 use super::node_table::NodeTable;
 use super::plan::Plan;
-use super::policy_users::PolicyUsers;
-use super::resolved_terms::ResolvedTerms;
 use super::services::HostedService;
-use super::sources::Sources;
 use super::visibility::{Class, ClassInput, Classes};
 use super::{attributes, filter, login, routing};
+use crate::filter::sources::Sources;
+use crate::node_table::policy_users::PolicyUsers;
+use crate::selector::resolved_terms::ResolvedTerms;
+use crate::sets::node_set::NodeSet;
 
 /// Class of nodes that the engine does not know.
 const UNKNOWN: u64 = u64::MAX;

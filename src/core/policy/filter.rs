@@ -1,5 +1,8 @@
 //! Packet filter of a node: the tailnet's rules, reduced to what concerns the node.
 
+pub(crate) mod source_sets;
+pub(crate) mod sources;
+
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -7,15 +10,15 @@ use std::sync::Arc;
 use hydrascale_types::tailcfg::{CapGrant, FilterRule, NetPortRange, PortRange};
 use ipnet::IpNet;
 
-use super::address_scope::{AddressScope, filter_entries};
-use super::address_set::{AddressSet, Range, prefix_text};
-use super::node_set::NodeSet;
+use self::sources::{Sources, is_empty, texts};
 use super::node_table::NodeTable;
 use super::plan::{Caps, Connections, Plan, Rule, SourceNo, Target};
-use super::policy_node::PolicyNode;
-use super::ranges::internet;
-use super::resolved_terms::{ResolvedTerm, ResolvedTerms};
-use super::sources::{Sources, is_empty, texts};
+use crate::node_table::policy_node::PolicyNode;
+use crate::selector::resolved_terms::{ResolvedTerm, ResolvedTerms};
+use crate::sets::address_scope::{AddressScope, filter_entries};
+use crate::sets::address_set::{AddressSet, Range, prefix_text};
+use crate::sets::node_set::NodeSet;
+use crate::sets::ranges::internet;
 
 /// Input for the computation of filters.
 #[derive(Clone, Copy)]

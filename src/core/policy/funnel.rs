@@ -18,12 +18,12 @@ use hydrascale_state::{Change, Node, State};
 use hydrascale_types::NodeId;
 use hydrascale_types::tailcfg::{CapGrant, CapMap, FilterRule};
 
-use super::address_set::AddressSet;
 use super::attributes::{self, harm};
 use super::document::{Document, NodeAttr};
 use super::engine::Engine;
-use super::filter_sources::exclude_sources;
 use super::selector::Selector;
+use crate::filter::source_sets::exclude_sources;
+use crate::sets::address_set::AddressSet;
 
 /// Attribute of a node that may publish services through Funnel.
 pub const FUNNEL: &str = "funnel";

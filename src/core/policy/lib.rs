@@ -7,11 +7,7 @@
 //! the nodes of a `node_table`, and `filter`, `routing`, `login`, `attributes` and `run_tests`
 //! answer queries. Invariants and decisions: `DESIGN.md`.
 
-mod address_scope;
-mod address_set;
 mod applications;
-mod approved_routes;
-mod attribute_update;
 mod attributes;
 mod check;
 mod difference;
@@ -19,43 +15,25 @@ mod document;
 mod engine;
 pub mod explain;
 mod filter;
-mod filter_sources;
 mod funnel;
-mod known_attributes;
 mod login;
-mod node_set;
 mod node_table;
-mod normalized_rule;
-mod owner;
 mod parsed_policy;
 mod permissions;
 mod plan;
-mod planner;
-mod policy_node;
-mod policy_users;
-mod ports;
 mod posture;
-mod ranges;
 mod recorders;
 mod references;
 mod requestable;
-mod resolved_terms;
-mod resolver;
 mod routing;
-mod run_tests;
 mod selector;
 mod services;
-mod size;
-mod sources;
-mod spelling;
-mod term;
+mod sets;
 mod translate;
 mod visibility;
 
 #[cfg(test)]
 mod conformance;
-#[cfg(test)]
-mod follow_tests;
 #[cfg(test)]
 mod tests;
 
@@ -64,7 +42,8 @@ pub use hydrascale_syntax::{
 };
 
 pub use self::applications::{APP_CONNECTORS, Application};
-pub use self::attribute_update::{InvalidAttribute, attribute_updates};
+pub use self::attributes::known::{NEXTDNS, attribute_warning, is_nextdns_profile};
+pub use self::attributes::update::{InvalidAttribute, attribute_updates};
 pub use self::attributes::{ATTRIBUTES_OF_ALL, SUGGEST_EXIT_NODE, risk as attribute_risk};
 pub use self::check::{OfflineCheck, Warnings, check, check_offline};
 pub use self::difference::{Difference, PeerChange};
@@ -73,17 +52,16 @@ pub use self::document::{
     Test, Text, parse_derp_source,
 };
 pub use self::engine::Engine;
-pub use self::filter_sources::includes_sources;
+pub use self::filter::source_sets::includes_sources;
 pub use self::funnel::{FUNNEL, FUNNEL_INGRESS, FunnelPorts};
-pub use self::known_attributes::{NEXTDNS, attribute_warning, is_nextdns_profile};
 pub use self::login::{LoginDecision, SSH_CHECK_URL};
-pub use self::owner::Owner;
+pub use self::node_table::policy_users::PolicyUsers;
 pub use self::parsed_policy::ParsedPolicy;
 pub use self::permissions::Permissions;
-pub use self::policy_users::PolicyUsers;
 pub use self::posture::{Comparison, Condition, Literal, Posture, built_in_attributes};
 pub use self::references::references;
 pub use self::requestable::{InvalidParty, user_of_party};
+pub use self::selector::owner::Owner;
 pub use self::selector::{Autogroup, LocatedSelector, Role, Selector};
 pub use self::services::{HostApproval, HostedService};
 pub use self::translate::Translation;

@@ -15,12 +15,12 @@ use hydrascale_types::tailcfg::{
 };
 
 use super::document::localpart_domain;
-use super::node_set::NodeSet;
 use super::node_table::NodeTable;
-use super::policy_node::PolicyNode;
 use super::recorders;
-use super::resolved_terms::ResolvedTerms;
-use super::term::TermNo;
+use crate::node_table::policy_node::PolicyNode;
+use crate::plan::term::TermNo;
+use crate::selector::resolved_terms::ResolvedTerms;
+use crate::sets::node_set::NodeSet;
 
 /// URL that a client requests to decide a login that needs a check. The client takes the path from
 /// this URL, fills in the variables, and sends the request in its Noise session, whatever the host

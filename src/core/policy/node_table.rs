@@ -7,7 +7,10 @@
 //! to it. The same holds for an ingress of Funnel. A table shares unchanged parts with its
 //! predecessor.
 
+pub(crate) mod approved_routes;
 mod node_lists;
+pub(crate) mod policy_node;
+pub(crate) mod policy_users;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -18,18 +21,18 @@ use hydrascale_types::{NodeId, UserId};
 use imbl::{OrdMap, Vector};
 use ipnet::Ipv4Net;
 
+use self::approved_routes::{ApprovedRoute, ApprovedRoutes};
 use self::node_lists::NodeLists;
-use super::address_set::AddressSet;
-use super::approved_routes::{ApprovedRoute, ApprovedRoutes};
+use self::policy_node::{ChangedNode, PolicyNode};
+use self::policy_users::PolicyUsers;
 use super::document::Document;
 use super::funnel::IngressTags;
-use super::node_set::NodeSet;
-use super::policy_node::{ChangedNode, PolicyNode};
-use super::policy_users::PolicyUsers;
 use super::posture::{Attributes, Device, Posture};
-use super::ranges::tailnet_addresses;
 use super::recorders::recorder_tags;
 use super::selector::Role;
+use crate::sets::address_set::AddressSet;
+use crate::sets::node_set::NodeSet;
+use crate::sets::ranges::tailnet_addresses;
 
 /// Number of empty indexes that every table may have; above it, indexes are reassigned once more
 /// than half of them are empty.

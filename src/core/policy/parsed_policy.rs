@@ -8,7 +8,7 @@ use hydrascale_syntax::PolicyErrors;
 use super::check::{Warnings, parse_failure, warnings};
 use super::document::Document;
 use super::permissions::Permissions;
-use super::policy_users::PolicyUsers;
+use crate::node_table::policy_users::PolicyUsers;
 
 /// The policy in force, parsed, with the users of a state. Parsing a long policy takes too long for
 /// a request: keep the value as long as [`Self::is_of`] returns true. Cloning is cheap.
@@ -88,7 +88,7 @@ fn is_same(one: Option<&Arc<PolicyVersion>>, other: Option<&Arc<PolicyVersion>>)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::follow_tests::{RandomTailnet, Step};
+    use crate::tests::follow::{RandomTailnet, Step};
 
     #[test]
     fn unchanged_parts_are_not_parsed_again() {

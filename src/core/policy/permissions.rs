@@ -17,12 +17,12 @@ use serde_json::Value;
 use super::applications::{APP_CONNECTORS, Served};
 use super::document::Document;
 use super::funnel::IngressTags;
-use super::owner::Owner;
-use super::policy_users::{PolicyUsers, local_name};
 use super::requestable::{InvalidParty, lasting_uses, matched_parties, stored_party};
 use super::selector::{LocatedSelector, Selector};
 use super::services::HostApproval;
-use super::term::{Term, fixed_addresses};
+use crate::node_table::policy_users::{PolicyUsers, local_name};
+use crate::plan::term::{Term, fixed_addresses};
+use crate::selector::owner::Owner;
 
 /// Tag and route permissions of the policy in force.
 #[derive(Clone, Debug, Default)]

@@ -7,18 +7,21 @@
 //! `filter` reduces this list to the rules that concern a node, and `visibility` derives the peers
 //! of a node from the links between terms.
 
+mod normalized_rule;
+mod planner;
 mod rule;
+pub(crate) mod term;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub(super) use self::rule::{Caps, Connections, Rule, SourceNo, Target};
-use super::address_set::AddressSet;
+use self::term::{Term, TermNo};
 use super::attributes::AttributeGrant;
 use super::login::LoginRule;
-use super::node_set::NodeSet;
 use super::services::PlannedService;
-use super::term::{Term, TermNo};
+use crate::sets::address_set::AddressSet;
+use crate::sets::node_set::NodeSet;
 
 /// A list of sources.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

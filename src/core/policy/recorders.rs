@@ -9,9 +9,9 @@ use serde_json::Value;
 use super::document::Document;
 use super::engine::Engine;
 use super::login::RECORDER_PORT;
-use super::node_set::NodeSet;
 use super::node_table::NodeTable;
 use super::plan::Caps;
+use crate::sets::node_set::NodeSet;
 
 /// Capability that the proxy of the Kubernetes API reads (`kubetypes.KubernetesCapRule`).
 pub(super) const KUBERNETES: &str = "tailscale.com/cap/kubernetes";

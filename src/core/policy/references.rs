@@ -7,8 +7,8 @@ use hydrascale_state::{SERVICE_PREFIX, State};
 use ipnet::IpNet;
 
 use super::document::Document;
-use super::policy_users::{PolicyUsers, local_name};
 use super::selector::Selector;
+use crate::node_table::policy_users::{PolicyUsers, local_name};
 
 /// Returns the references of a policy. One that this version cannot parse allows nothing, so it has
 /// none, and removes no tag.

@@ -6,9 +6,9 @@ use hydrascale_syntax::PolicyError;
 use hydrascale_types::UserId;
 
 use super::document::Document;
-use super::owner::Owner;
-use super::policy_users::PolicyUsers;
 use super::selector::{Autogroup, Selector};
+use crate::node_table::policy_users::PolicyUsers;
+use crate::selector::owner::Owner;
 
 /// Start of the stored selector of one user. Unlike a name, an ID never passes to someone else.
 const USER: &str = "user:";

@@ -6,9 +6,9 @@ use ipnet::IpNet;
 
 use super::node_table::NodeTable;
 use super::plan::ViaRouting;
-use super::policy_node::PolicyNode;
-use super::resolved_terms::ResolvedTerms;
 use super::visibility::{Class, ClassInput};
+use crate::node_table::policy_node::PolicyNode;
+use crate::selector::resolved_terms::ResolvedTerms;
 
 /// Returns the routes of a peer beside its addresses: those to destinations that the viewer may
 /// reach, changed by grants with `via`. `primary` are the routes for which the peer is the primary

@@ -1,5 +1,9 @@
 //! Selectors: strings of a policy that name nodes or addresses.
 
+pub(crate) mod owner;
+pub(crate) mod resolved_terms;
+pub(crate) mod resolver;
+
 use std::fmt;
 use std::net::IpAddr;
 

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use hydrascale_state::{Node, Service, State};
 use hydrascale_types::NodeId;
 
-use super::address_set::AddressSet;
 use super::document::{Document, Names};
 use super::funnel::IngressTags;
-use super::owner::Owner;
 use super::plan::{Caps, Connections, SourceNo};
-use super::policy_users::PolicyUsers;
 use super::selector::Selector;
-use super::term::TermNo;
+use crate::node_table::policy_users::PolicyUsers;
+use crate::plan::term::TermNo;
+use crate::selector::owner::Owner;
+use crate::sets::address_set::AddressSet;
 
 /// Whether a node may host a service, and why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,6 +6,8 @@ mod bounds;
 mod checks;
 mod effects;
 mod exit_nodes;
+#[cfg(test)]
+pub(crate) mod follow;
 mod formats;
 mod fuzz;
 mod legacy_names;

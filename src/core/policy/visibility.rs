@@ -5,12 +5,12 @@ mod follow;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::node_set::NodeSet;
 use super::node_table::NodeTable;
 use super::plan::{Plan, ViaLink};
-use super::policy_node::PolicyNode;
-use super::resolved_terms::{ResolvedTerm, ResolvedTerms};
-use super::term::{Term, TermNo};
+use crate::node_table::policy_node::PolicyNode;
+use crate::plan::term::{Term, TermNo};
+use crate::selector::resolved_terms::{ResolvedTerm, ResolvedTerms};
+use crate::sets::node_set::NodeSet;
 
 /// Index of a class in [`Classes::classes`].
 type ClassNo = u32;

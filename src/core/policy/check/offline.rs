@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use hydrascale_syntax::{PolicyError, PolicyErrors};
 
+use super::run_tests::{run_offline, tested};
 use super::{Warnings, check_length, validate};
 use crate::document::Document;
 use crate::node_table::NodeTable;
-use crate::run_tests::{run_offline, tested};
 use crate::selector::{LocatedSelector, Selector};
 
 /// Number of names in one line; further ones are only counted.

@@ -11,8 +11,8 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use crate::node_table::NodeTable;
-use crate::policy_node::PolicyNode;
-use crate::policy_users::{Domains, PolicyUsers};
+use crate::node_table::policy_node::PolicyNode;
+use crate::node_table::policy_users::{Domains, PolicyUsers};
 use crate::posture::Device;
 
 /// A case, decoded from its file.

@@ -3,7 +3,7 @@
 use hydrascale_types::NodeId;
 
 use crate::engine::Engine;
-use crate::node_set::NodeSet;
+use crate::sets::node_set::NodeSet;
 
 /// Nodes whose results may differ.
 #[derive(Debug)]

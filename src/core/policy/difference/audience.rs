@@ -12,8 +12,8 @@ use super::Difference;
 use super::affected::AffectedNodes;
 use super::comparison::EngineComparison;
 use crate::engine::Engine;
-use crate::node_set::NodeSet;
-use crate::term::TermNo;
+use crate::plan::term::TermNo;
+use crate::sets::node_set::NodeSet;
 
 impl EngineComparison<'_> {
     /// Returns the nodes that may get other peers, other data of their peers, or other results of

@@ -9,9 +9,9 @@ use super::edit::Edit;
 use crate::attributes::AttributeGrant;
 use crate::engine::Engine;
 use crate::login::LoginRule;
-use crate::node_set::NodeSet;
+use crate::plan::term::TermNo;
 use crate::plan::{Plan, Rule, SourceFormat, SourceNo};
-use crate::term::TermNo;
+use crate::sets::node_set::NodeSet;
 
 /// Two engines with equal node indexes, and the differences between them.
 pub(super) struct EngineComparison<'a> {

@@ -6,9 +6,9 @@ use super::affected::AffectedNodes;
 use super::comparison::EngineComparison;
 use super::edit::Edit;
 use crate::engine::Engine;
-use crate::node_set::NodeSet;
 use crate::plan::{Rule, SourceNo};
 use crate::recorders::tags_of_capabilities;
+use crate::sets::node_set::NodeSet;
 
 impl EngineComparison<'_> {
     /// Returns the nodes whose packet filters may differ.

@@ -11,8 +11,8 @@ use ipnet::IpNet;
 use super::decode::{Decoder, unknown_field};
 use crate::applications::APP_CONNECTORS;
 use crate::attributes::ESCAPED_NAME;
+use crate::check::spelling::closest;
 use crate::recorders::{KUBERNETES, TAGS_FIELD};
-use crate::spelling::closest;
 
 type Values = BTreeMap<String, Vec<serde_json::Value>>;
 

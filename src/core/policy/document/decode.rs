@@ -8,7 +8,7 @@ use hydrascale_syntax::{PolicyError, PolicyErrors, Position};
 
 use super::{Document, Names, Text};
 use crate::attributes::ONE_ADDRESS;
-use crate::policy_users::PolicyUsers;
+use crate::node_table::policy_users::PolicyUsers;
 
 /// Decoder that collects errors while it reads.
 pub(super) struct Decoder<'a> {

@@ -197,12 +197,11 @@ impl Decoder<'_> {
 #[cfg(test)]
 mod tests {
     use hydrascale_state::State;
-    use hydrascale_types::tailcfg::DerpHomeParams;
-    use hydrascale_types::tailcfg::DerpMap;
+    use hydrascale_types::tailcfg::{DerpHomeParams, DerpMap};
 
     use super::*;
     use crate::document::Document;
-    use crate::policy_users::PolicyUsers;
+    use crate::node_table::policy_users::PolicyUsers;
 
     fn read(regions: &str) -> Result<DerpRegions, String> {
         let text = format!(r#"{{"derpMap": {{{regions}}}}}"#);

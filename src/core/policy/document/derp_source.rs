@@ -1,11 +1,10 @@
 //! DERP maps from URLs and files. They have the form of a policy's `derpMap`.
 
 use hydrascale_state::{DERP_SOURCE_BYTES_MAX, SourceRegions};
-use hydrascale_syntax::{PolicyError, PolicyErrors, Position};
-use hydrascale_syntax::{hujson, yaml};
+use hydrascale_syntax::{PolicyError, PolicyErrors, Position, hujson, yaml};
 
 use super::decode::Decoder;
-use crate::policy_users::PolicyUsers;
+use crate::node_table::policy_users::PolicyUsers;
 
 /// Parses a DERP map in JSON or in headscale's YAML. Returns the regions, and the values that are
 /// left out because clients cannot use them.

@@ -9,9 +9,9 @@ use hydrascale_syntax::hujson::{Kind, Member, Value};
 use super::Text;
 use super::decode::{Decoder, Fields};
 use super::selectors::{NameError, SelectorContext, unambiguous};
-use crate::address_set::AddressSet;
-use crate::ranges::{covers_internet, internet};
 use crate::selector::{LocatedSelector, Selector, parse_prefix};
+use crate::sets::address_set::AddressSet;
+use crate::sets::ranges::{covers_internet, internet};
 
 /// Maximum number of address ranges in all ipsets together, about 12 MB. An ipset that names another
 /// one includes all its ranges.

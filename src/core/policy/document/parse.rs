@@ -1,11 +1,10 @@
 //! Parsing of a policy file, and properties of the whole [`Document`].
 
-use hydrascale_syntax::PolicyErrors;
-use hydrascale_syntax::{hujson, yaml};
+use hydrascale_syntax::{PolicyErrors, hujson, yaml};
 
 use super::Document;
 use super::decode::Decoder;
-use crate::policy_users::PolicyUsers;
+use crate::node_table::policy_users::PolicyUsers;
 
 impl Document {
     /// Parses a policy, in HuJSON or in headscale's old YAML format, and validates everything that

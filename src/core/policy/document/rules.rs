@@ -7,10 +7,10 @@ use hydrascale_types::tailcfg::PortRange;
 use super::decode::{Decoder, Fields};
 use super::selectors::SelectorContext;
 use super::{Acl, Grant, IpEntry, Text};
-use crate::ports::{
+use crate::selector::{Autogroup, LocatedSelector, Selector};
+use crate::sets::ports::{
     PortError, SCTP, TCP, UDP, parse_ports, parse_protocol, protocol_name, split_ports,
 };
-use crate::selector::{Autogroup, LocatedSelector, Selector};
 
 const ACL_FIELDS: [&str; 7] = ["action", "proto", "src", "srcPosture", "dst", "users", "ports"];
 const SELF_NEEDS_IDENTITY: &str =

@@ -2,7 +2,7 @@
 
 use super::decode::Decoder;
 use super::{Names, Text};
-use crate::policy_users::PolicyUsers;
+use crate::node_table::policy_users::PolicyUsers;
 use crate::selector::{Autogroup, LocatedSelector, Selector, SelectorError};
 
 /// Context of a selector in the file.

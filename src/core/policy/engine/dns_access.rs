@@ -8,10 +8,10 @@ use hydrascale_types::NodeId;
 use hydrascale_types::tailcfg::{FilterRule, NetPortRange, PortRange};
 
 use super::Engine;
-use crate::owner::Owner;
+use crate::filter::sources::texts;
 use crate::plan::{Rule, Source, Target};
 use crate::selector::Selector;
-use crate::sources::texts;
+use crate::selector::owner::Owner;
 
 const DNS_PORT: u16 = 53;
 const TCP: u8 = 6;

@@ -7,13 +7,13 @@ use hydrascale_state::{Change, State};
 use super::{Engine, in_force};
 use crate::document::Document;
 use crate::funnel::{Funnel, IngressTags};
-use crate::node_set::NodeSet;
 use crate::node_table::NodeTable;
+use crate::node_table::policy_node::ChangedNode;
 use crate::plan::Plan;
-use crate::policy_node::ChangedNode;
 use crate::recorders::recorder_tags;
-use crate::resolved_terms::ResolvedTerms;
+use crate::selector::resolved_terms::ResolvedTerms;
 use crate::services::HostedService;
+use crate::sets::node_set::NodeSet;
 use crate::visibility::{ClassInput, Classes};
 
 /// Number of changed nodes up to which each is tested against all terms; above it, it is cheaper to

@@ -6,11 +6,11 @@ use hydrascale_types::NodeId;
 
 use super::Engine;
 use crate::explain::FailedPosture;
-use crate::node_set::NodeSet;
-use crate::owner::Owner;
+use crate::plan::term::Term;
 use crate::plan::{Rule, Target};
 use crate::selector::Selector;
-use crate::term::Term;
+use crate::selector::owner::Owner;
+use crate::sets::node_set::NodeSet;
 
 impl Engine {
     /// Returns the peers of a node on which a rule opens a port for it. A peer that can only connect

@@ -9,9 +9,9 @@ use serde_json::{Map, Value, json};
 
 use super::Engine;
 use crate::filter::port_ranges;
-use crate::filter_sources::exclude_sources;
+use crate::filter::source_sets::exclude_sources;
+use crate::filter::sources::texts;
 use crate::services::{HostApproval, HostedService, PlannedService, ServiceRule};
-use crate::sources::texts;
 
 /// Attribute of a host, with the addresses of its services (`tailcfg.NodeAttrServiceHost`).
 const SERVICE_HOST: &str = "service-host";

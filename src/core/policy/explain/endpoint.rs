@@ -8,12 +8,12 @@ use hydrascale_types::NodeId;
 use ipnet::IpNet;
 
 use super::question::ExplainErrorReason;
-use crate::address_scope::AddressScope;
 use crate::document::Document;
 use crate::node_table::NodeTable;
-use crate::owner::Owner;
-use crate::resolver::Resolver;
+use crate::selector::owner::Owner;
+use crate::selector::resolver::Resolver;
 use crate::selector::{Autogroup, Selector};
+use crate::sets::address_scope::AddressScope;
 
 /// Source or destination of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,9 +8,9 @@ use hydrascale_types::tailcfg::PortRange;
 use super::endpoint::Endpoint;
 use super::question::Connection;
 use super::rules::{Destination, Rule, RuleSelector};
-use crate::address_scope::AddressScope;
 use crate::node_table::NodeTable;
 use crate::selector::{Autogroup, Selector};
+use crate::sets::address_scope::AddressScope;
 
 /// Result of a rule, the closest to a match first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

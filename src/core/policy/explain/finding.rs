@@ -11,7 +11,7 @@ use super::rules::{self, ResolvedSshRule, Rule};
 use super::text;
 use crate::engine::Engine;
 use crate::requestable::matched_parties;
-use crate::resolver::Resolver;
+use crate::selector::resolver::Resolver;
 
 /// The rules of a policy in the form in which the file has them.
 pub struct Rulebook<'a> {

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::document::Names;
-use crate::policy_node::PolicyNode;
+use crate::node_table::policy_node::PolicyNode;
 use crate::posture::{Condition, Literal};
 
 /// Maximum number of conditions that are listed.

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use hydrascale_types::tailcfg::PortRange;
 
-use crate::ports::{
+use crate::sets::ports::{
     DEFAULT_PROTOCOLS, ICMP, ICMP_V6, SCTP, TCP, UDP, parse_protocol, protocol_name,
 };
 

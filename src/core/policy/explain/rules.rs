@@ -6,14 +6,14 @@ use hydrascale_syntax::Position;
 use hydrascale_types::tailcfg::PortRange;
 
 use super::report::RuleKind;
-use crate::address_scope::AddressScope;
 use crate::document::{Acl, Document, Grant, SshRule};
 use crate::login::RECORDER_PORT;
-use crate::node_set::NodeSet;
 use crate::plan::Caps;
-use crate::ports::TCP;
-use crate::resolver::Resolver;
+use crate::selector::resolver::Resolver;
 use crate::selector::{Autogroup, LocatedSelector, Selector};
+use crate::sets::address_scope::AddressScope;
+use crate::sets::node_set::NodeSet;
+use crate::sets::ports::TCP;
 
 static ANY: Selector = Selector::Any;
 static ANY_PORT: [PortRange; 1] = [PortRange::ANY];

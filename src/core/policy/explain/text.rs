@@ -9,9 +9,9 @@ use super::question::Connection;
 use super::report::{RuleKind, RuleReport};
 use super::rules::{Destination, OpenPorts, ResolvedSshRule, Rule, RuleSelector};
 use crate::document::SshRule;
-use crate::policy_users::PolicyUsers;
-use crate::ports::protocol_name;
+use crate::node_table::policy_users::PolicyUsers;
 use crate::selector::{Autogroup, LocatedSelector, Selector};
+use crate::sets::ports::protocol_name;
 
 /// Maximum number of entries of a list in a text.
 const ITEMS_MAX: usize = 10;

@@ -6,7 +6,7 @@ use hydrascale_types::tailcfg::SshAction;
 
 use super::{LoginRule, accepts_user};
 use crate::node_table::NodeTable;
-use crate::resolved_terms::ResolvedTerms;
+use crate::selector::resolved_terms::ResolvedTerms;
 
 /// Message for the user if no rule allows the login.
 const NOT_ALLOWED: &str = "The policy does not allow this login.";

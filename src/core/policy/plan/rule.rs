@@ -6,7 +6,7 @@ use std::sync::Arc;
 use hydrascale_types::tailcfg::PortRange;
 use serde_json::Value;
 
-use crate::term::TermNo;
+use super::term::TermNo;
 
 /// Number of a list of sources: `Plan::sources`.
 pub(crate) type SourceNo = usize;

@@ -7,9 +7,9 @@ use std::fs;
 
 use serde_json::{Value, json};
 
+use crate::attributes::known::{WITH_VALUES, known};
 use crate::attributes::{AUDIT_LOGS, DISABLE_HYBRID_HANDSHAKES};
 use crate::document::DOCUMENTED_CAPS;
-use crate::known_attributes::{WITH_VALUES, known};
 use crate::{APP_CONNECTORS, FUNNEL_INGRESS, PolicyError, check_offline, to_json};
 
 const PACKAGE: &str = env!("CARGO_MANIFEST_DIR");

@@ -3,16 +3,15 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use hydrascale_state::HostinfoSummary;
-use hydrascale_state::{User, UserRole};
+use hydrascale_state::{HostinfoSummary, User, UserRole};
 use hydrascale_types::{NodeId, Timestamp, UserId};
 use ipnet::IpNet;
 
 use crate::check::check_for;
 use crate::engine::Engine;
 use crate::node_table::NodeTable;
-use crate::policy_node::PolicyNode;
-use crate::policy_users::{Domains, PolicyUsers};
+use crate::node_table::policy_node::PolicyNode;
+use crate::node_table::policy_users::{Domains, PolicyUsers};
 use crate::posture::Device;
 
 /// Users and their nodes. The id of a node is also the last part of its addresses.

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use super::{Class, ClassInput, ClassNo, Classes, NONE, links, via_routers};
-use crate::node_set::NodeSet;
-use crate::term::TermNo;
+use crate::plan::term::TermNo;
+use crate::sets::node_set::NodeSet;
 
 /// Number of moved nodes that are always updated one by one.
 const MOVED_MIN: usize = 32;

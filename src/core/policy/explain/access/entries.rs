@@ -7,12 +7,12 @@ use super::super::report::RuleKind;
 use super::super::rules::{self, Destination, ResolvedSshRule, Rule, RuleSelector};
 use super::region::{Hosts, Owners, Region};
 use super::services::{Services, capability_names, short_name};
-use crate::address_set::AddressSet;
 use crate::engine::Engine;
 use crate::node_table::NodeTable;
-use crate::ranges::{internet, tailnet_addresses};
-use crate::resolver::Resolver;
 use crate::selector::LocatedSelector;
+use crate::selector::resolver::Resolver;
+use crate::sets::address_set::AddressSet;
+use crate::sets::ranges::{internet, tailnet_addresses};
 
 /// Maximum number of entries: no person reads more.
 const ENTRIES_MAX: usize = 20_000;

@@ -9,7 +9,7 @@ use super::super::report::RuleKind;
 use super::entries::Entries;
 use super::region::{Hosts, Owners};
 use crate::node_table::NodeTable;
-use crate::ranges::internet;
+use crate::sets::ranges::internet;
 
 /// Maximum size of the texts of a list, in bytes: half a million ids.
 const BYTES_MAX: usize = 4 << 20;

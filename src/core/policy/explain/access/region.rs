@@ -7,9 +7,9 @@ use hydrascale_types::UserId;
 use serde::{Deserialize, Serialize};
 
 use super::services::Services;
-use crate::address_set::AddressSet;
-use crate::node_set::NodeSet;
 use crate::node_table::NodeTable;
+use crate::sets::address_set::AddressSet;
+use crate::sets::node_set::NodeSet;
 
 /// One dimension of a [`Region`].
 pub(super) trait Set: Sized {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::super::rules::OpenPorts;
 use super::region::Set;
 use crate::plan::Caps;
-use crate::ports::{TCP, UDP, protocol_name};
+use crate::sets::ports::{TCP, UDP, protocol_name};
 
 /// Length in characters above which a text is replaced by its start and its hash.
 const NAME_CHARS_MAX: usize = 120;

@@ -142,7 +142,7 @@ fn has(list: &AccessList, [src, dst]: [usize; 2], (protocol, port): (u8, u16)) -
     };
     let has_port = |service: &String| {
         let prefix = if protocol == 6 { "tcp:" } else { "udp:" };
-        let ports = crate::ports::parse_ports(service.trim_start_matches(prefix));
+        let ports = crate::sets::ports::parse_ports(service.trim_start_matches(prefix));
         let mut ranges = ports.into_iter().flatten();
         ranges.any(|range| (range.first..=range.last).contains(&port))
     };

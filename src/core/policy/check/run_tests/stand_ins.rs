@@ -1,0 +1,192 @@
+//! Stand-ins: nodes that exist only while tests run, for the tags, users and members of groups
+//! that have no node at present. With them, the rules alone decide such a test.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
+
+use hydrascale_state::User;
+use hydrascale_syntax::Position;
+use hydrascale_types::{NodeId, UserId};
+use ipnet::Ipv4Net;
+
+use super::selectors::TestSelectors;
+use crate::document::{Document, Names, Text};
+use crate::node_table::NodeTable;
+use crate::node_table::policy_node::PolicyNode;
+use crate::node_table::policy_users::{PolicyUsers, local_name};
+use crate::selector::resolved_terms::named_users;
+use crate::selector::{Autogroup, Selector};
+
+/// Maximum number of stand-ins; each takes one bit in every term.
+const STAND_INS_MAX: usize = 20_000;
+/// Range of their addresses if the tailnet's own has no free ones.
+const SPARE_RANGE: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(100, 126, 0, 0), 16);
+/// Their IPv6 addresses are this one plus the IPv4 address.
+const IPV6_BASE: Ipv6Addr = Ipv6Addr::new(0xfd7a, 0x115c, 0xa1e0, 0xffff, 0, 0, 0, 0);
+/// Tag of the stand-in for `autogroup:tagged`; no policy can define it.
+const ANY_TAG: &str = "tag:";
+
+/// Returns the names and the nodes with stand-ins for these selectors; `None` if none is needed.
+pub(super) fn with_stand_ins(
+    document: &Document,
+    table: &NodeTable,
+    selectors: &TestSelectors,
+) -> Option<(Names, NodeTable)> {
+    let members = document.names.groups.values().flatten();
+    let named = document
+        .selectors()
+        .filter_map(|selector| match selector {
+            Selector::User(token) | Selector::Tag(token) => Some(token),
+            Selector::Any
+            | Selector::Domain(_)
+            | Selector::Group(_)
+            | Selector::Auto(_)
+            | Selector::Service(_)
+            | Selector::IpSet(_)
+            | Selector::Host(_)
+            | Selector::Prefix(_) => None,
+        })
+        .chain(members.map(|member| &member.text));
+    let mut stand_ins = StandIns {
+        named: named.map(|token| local_name(token)).collect(),
+        existing: &table.users,
+        names: document.names.clone(),
+        users: table.users.clone(),
+        invented: BTreeSet::new(),
+        owners: BTreeSet::new(),
+        tags: BTreeSet::new(),
+    };
+    for (selector, has_match) in selectors.iter() {
+        stand_ins.add(selector, has_match, table);
+    }
+    if stand_ins.owners.is_empty() && stand_ins.tags.is_empty() {
+        return None;
+    }
+    let existing = table.iter().map(|(_, node)| node.clone());
+    let nodes = existing.chain(stand_ins.nodes(table)).collect();
+    Some((stand_ins.names, NodeTable::new(nodes, stand_ins.users)))
+}
+
+/// Owners that need a stand-in.
+struct StandIns<'a> {
+    /// Users and tags that the policy names outside its tests. Other unknown tags, and other names
+    /// without `@`, are more likely typing errors, and get no stand-in.
+    named: BTreeSet<&'a str>,
+    /// Users that exist.
+    existing: &'a PolicyUsers,
+    names: Names,
+    /// Users that exist, followed by those that were invented.
+    users: PolicyUsers,
+    /// Names of the invented users.
+    invented: BTreeSet<String>,
+    owners: BTreeSet<UserId>,
+    tags: BTreeSet<String>,
+}
+
+impl StandIns<'_> {
+    /// Adds a stand-in for each user of a selector who has no node, or one that the selector matches.
+    fn add(&mut self, selector: &Selector, has_match: bool, table: &NodeTable) {
+        let users = named_users(selector, &self.names, self.existing);
+        let is_covered = has_match || !users.is_empty();
+        let idle = users.iter().filter(|user| table.owned(**user).is_empty());
+        self.owners.extend(idle);
+        match selector {
+            Selector::Group(group) if self.names.provider_group(group).is_none() => {
+                self.invent_members(group);
+            }
+            _ if is_covered => {}
+            Selector::Tag(tag) => {
+                if self.names.tag_owners.contains_key(tag) || self.named.contains(tag.as_str()) {
+                    self.tags.insert(tag.clone());
+                }
+            }
+            Selector::Auto(Autogroup::Tagged) => {
+                self.tags.insert(ANY_TAG.to_owned());
+            }
+            Selector::User(token) if token.contains('@') || self.named.contains(token.as_str()) => {
+                self.invent_named(token);
+            }
+            Selector::Group(group) => {
+                let provided = self.names.provider_group(group).map(str::to_owned);
+                self.invent(User { groups: provided.into_iter().collect(), ..User::default() });
+            }
+            Selector::Domain(domain) => {
+                self.invent(User { email: format!("*@{domain}"), ..User::default() })
+            }
+            Selector::Auto(Autogroup::Member) => self.invent(User::default()),
+            Selector::Auto(Autogroup::Role(role)) => {
+                self.invent(User { role: role.user_role(), ..User::default() })
+            }
+            Selector::Any
+            | Selector::User(_)
+            | Selector::Auto(_)
+            | Selector::Service(_)
+            | Selector::IpSet(_)
+            | Selector::Host(_)
+            | Selector::Prefix(_) => {}
+        }
+    }
+
+    /// Invents the members of a group of the policy who do not exist, or one if it lists none.
+    fn invent_members(&mut self, group: &str) {
+        let Some(members) = self.names.groups.get_mut(group) else {
+            return;
+        };
+        if members.is_empty() {
+            members.push(Text { at: Position::default(), text: format!("member of {group}") });
+        }
+        for member in members.clone() {
+            self.invent_named(&member.text);
+        }
+    }
+
+    fn invent_named(&mut self, token: &str) {
+        let name = local_name(token);
+        let is_unknown = !name.is_empty() && self.existing.named(token).is_empty();
+        if is_unknown && self.invented.insert(name.to_owned()) {
+            let email = name.contains('@').then(|| name.to_owned());
+            self.invent(User {
+                name: name.to_owned(),
+                email: email.unwrap_or_default(),
+                ..User::default()
+            });
+        }
+    }
+
+    fn invent(&mut self, user: User) {
+        let last = self.users.all.last_id().map_or(0, |last| last.0);
+        let id = UserId(last.saturating_add(1));
+        self.users.all.set(id, Some(Arc::new(User { id, ..user })));
+        self.owners.insert(id);
+    }
+
+    /// Returns the nodes. They get the highest free addresses of the tailnet, which rules are least
+    /// likely to name one by one.
+    fn nodes(&self, table: &NodeTable) -> Vec<PolicyNode> {
+        let tagged = self.tags.iter().map(|tag| (None, vec![tag.clone()]));
+        let owned = self.owners.iter().map(|owner| (Some(*owner), Vec::new()));
+        let ranges = table.ipv4_prefix.into_iter().chain([SPARE_RANGE]);
+        let mut taken = BTreeSet::new();
+        let free = ranges
+            .flat_map(|range| range.hosts().rev())
+            .filter(|ip| table.with_address((*ip).into()).is_none() && taken.insert(*ip));
+        let last = table.ids().last().map_or(0, |last| last.0);
+        let all = tagged.chain(owned).take(STAND_INS_MAX).zip(free).zip(1..);
+        let nodes = all.map(|(((owner, tags), ipv4), number)| {
+            let ipv6 = Ipv6Addr::from_bits(IPV6_BASE.to_bits() | u128::from(ipv4.to_bits()));
+            PolicyNode {
+                id: NodeId(last.saturating_add(number)),
+                owner,
+                tags,
+                addresses: vec![IpAddr::V4(ipv4), IpAddr::V6(ipv6)],
+                subnets: Vec::new(),
+                exits: Vec::new(),
+                rank: Default::default(),
+                device: Default::default(),
+                attributes: Default::default(),
+            }
+        });
+        nodes.collect()
+    }
+}

@@ -1,0 +1,68 @@
+//! Approved routes of all nodes.
+
+use ipnet::IpNet;
+
+use super::policy_node::{ChangedNode, PolicyNode};
+use crate::sets::node_set::NodeSet;
+
+/// The approved routes of all nodes, without duplicates; referred to by index.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct ApprovedRoutes {
+    /// Sorted by route.
+    pub(crate) routes: Vec<ApprovedRoute>,
+    /// Nodes with any of these routes.
+    pub(crate) nodes_with_routes: NodeSet,
+    /// Nodes with subnet routes.
+    pub(crate) routers: NodeSet,
+    /// Nodes with exit routes.
+    pub(crate) exit_nodes: NodeSet,
+}
+
+/// A route and the nodes that advertise it.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct ApprovedRoute {
+    pub(crate) route: IpNet,
+    /// Nodes that advertise the route, in order.
+    pub(crate) nodes: Vec<usize>,
+}
+
+impl ApprovedRoute {
+    pub(crate) fn is_exit(&self) -> bool {
+        self.route.prefix_len() == 0
+    }
+}
+
+impl ApprovedRoutes {
+    /// Returns true if a changed node has other routes.
+    pub(crate) fn are_changed_by(&self, changed: &ChangedNode) -> bool {
+        let routes_of = |node: &PolicyNode| (node.subnets.clone(), node.exits.clone());
+        let (old, new) = (changed.old.as_deref(), changed.new.as_deref());
+        let routes = |node: Option<&PolicyNode>| node.filter(|n| n.has_routes()).map(routes_of);
+        routes(old) != routes(new)
+    }
+
+    /// Returns the subnet routes.
+    pub(crate) fn subnet_routes(&self) -> impl Iterator<Item = &IpNet> {
+        let subnets = self.routes.iter().filter(|approved| !approved.is_exit());
+        subnets.map(|approved| &approved.route)
+    }
+
+    /// Returns the number of a route.
+    pub(crate) fn number(&self, route: &IpNet) -> Option<usize> {
+        let found = self.routes.binary_search_by_key(route, |approved| approved.route);
+        found.ok()
+    }
+
+    /// Returns the nodes that advertise a route, in order.
+    pub(crate) fn nodes_with(&self, route: &IpNet) -> &[usize] {
+        let approved = self.number(route).and_then(|number| self.routes.get(number));
+        approved.map_or(&[], |approved| approved.nodes.as_slice())
+    }
+
+    /// Returns the nodes with one of these routes as a subnet route.
+    pub(crate) fn routers_of(&self, routes: &NodeSet) -> NodeSet {
+        let routes = routes.iter().filter_map(|number| self.routes.get(number));
+        let subnets = routes.filter(|approved| !approved.is_exit());
+        NodeSet::of(subnets.flat_map(|approved| approved.nodes.iter().copied()))
+    }
+}

@@ -1,0 +1,105 @@
+//! Users of the tailnet, for the validation and resolution of a policy.
+
+use std::sync::Arc;
+
+use hydrascale_state::{State, User, UserKey, UserRole, Users};
+use hydrascale_types::UserId;
+
+use crate::selector::Role;
+
+/// The users of a tailnet; by default they are not known. Cloning is cheap.
+#[derive(Clone, Debug, Default)]
+pub struct PolicyUsers {
+    pub(crate) all: Users,
+    pub(crate) domains: Domains,
+}
+
+/// Email domains that `user:*@domain` may name.
+#[derive(Clone, Debug, Default)]
+pub(crate) enum Domains {
+    /// Any, because the tailnet is not known.
+    #[default]
+    Any,
+    /// Those of the users.
+    OfUsers,
+    /// That of the owner, as in the captured tailnets.
+    #[cfg(test)]
+    Only(Option<String>),
+}
+
+impl PolicyUsers {
+    /// Returns the users of a state, in constant time.
+    pub fn of(state: &State) -> Self {
+        Self { all: state.indexed_users().clone(), domains: Domains::OfUsers }
+    }
+
+    /// Returns some users of a tailnet that may have further ones.
+    pub fn some(users: impl IntoIterator<Item = Arc<User>>) -> Self {
+        Self { all: users.into_iter().collect(), domains: Domains::Any }
+    }
+
+    /// Returns the users that a name in a policy matches: the user with this identity at the
+    /// identity provider, else all users with this email address or name.
+    pub(crate) fn named(&self, token: &str) -> Vec<&User> {
+        let token = local_name(token);
+        // An empty name must not match the users who have none.
+        if token.is_empty() {
+            return Vec::new();
+        }
+        match self.find(UserKey::Identity(token.to_owned())).next() {
+            Some(user) => vec![user],
+            None => self.find(UserKey::Name(token.to_owned())).collect(),
+        }
+    }
+
+    /// Returns the user with this ID.
+    pub fn user(&self, id: UserId) -> Option<&User> {
+        self.all.get(id).map(|user| &**user)
+    }
+
+    /// Returns the users with an email address in this domain.
+    pub(crate) fn of_domain(&self, domain: &str) -> impl Iterator<Item = &User> + use<'_> {
+        self.find(UserKey::Domain(domain.to_owned()))
+    }
+
+    /// Returns the members of a group of an identity provider.
+    pub(crate) fn of_group(&self, group: &str) -> impl Iterator<Item = &User> + use<'_> {
+        self.find(UserKey::Group(group.to_owned()))
+    }
+
+    /// Returns the users who are in a group of the file for a limited time.
+    pub(crate) fn of_temporary_group(&self, name: &str) -> impl Iterator<Item = &User> + use<'_> {
+        self.find(UserKey::TemporaryGroup(name.to_owned()))
+    }
+
+    /// Returns the users for whom [`Role::is_of`] is true.
+    pub(crate) fn of_role(&self, role: Role) -> impl Iterator<Item = &User> {
+        let roles = std::iter::once(role.user_role())
+            .chain((role == Role::Admin).then_some(UserRole::Owner));
+        roles.flat_map(|role| self.find(UserKey::Role(role)))
+    }
+
+    /// Returns true if `user:*@domain` may name this domain.
+    pub(crate) fn has_domain(&self, domain: &str) -> bool {
+        match &self.domains {
+            Domains::Any => true,
+            Domains::OfUsers => self.of_domain(domain).next().is_some(),
+            #[cfg(test)]
+            Domains::Only(only) => only.as_deref() == Some(domain),
+        }
+    }
+
+    /// Returns true if all users of the tailnet are known.
+    pub(crate) const fn is_known(&self) -> bool {
+        !matches!(self.domains, Domains::Any)
+    }
+
+    fn find(&self, key: UserKey) -> impl Iterator<Item = &User> {
+        self.all.find(key).map(|user| &**user)
+    }
+}
+
+/// Strips a trailing `@`: headscale writes local users as `name@`.
+pub(crate) fn local_name(token: &str) -> &str {
+    token.strip_suffix('@').unwrap_or(token)
+}

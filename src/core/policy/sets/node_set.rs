@@ -1,0 +1,150 @@
+//! Sets of small numbers as bits: nodes by index in the node table, terms, routes.
+
+const BITS: usize = 64;
+
+/// A set of numbers. It has no words beyond its greatest number, so that equal sets compare equal
+/// and a node table can grow without changing its sets.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct NodeSet(Vec<u64>);
+
+impl NodeSet {
+    pub(crate) fn of(numbers: impl IntoIterator<Item = usize>) -> Self {
+        let mut set = Self::default();
+        for number in numbers {
+            set.insert(number);
+        }
+        set
+    }
+
+    /// Returns the set with these words, lowest numbers first.
+    pub(crate) fn of_words(words: Vec<u64>) -> Self {
+        let mut set = Self(words);
+        set.trim();
+        set
+    }
+
+    pub(crate) fn words(&self) -> &[u64] {
+        &self.0
+    }
+
+    fn trim(&mut self) {
+        while self.0.last() == Some(&0) {
+            self.0.pop();
+        }
+    }
+
+    pub(crate) fn insert(&mut self, number: usize) {
+        let word = number / BITS;
+        if word >= self.0.len() {
+            self.0.resize(word + 1, 0);
+        }
+        if let Some(word) = self.0.get_mut(word) {
+            *word |= 1 << (number % BITS);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, number: usize) {
+        if let Some(word) = self.0.get_mut(number / BITS) {
+            *word &= !(1 << (number % BITS));
+        }
+        self.trim();
+    }
+
+    pub(crate) fn set(&mut self, number: usize, is_in: bool) {
+        if is_in {
+            self.insert(number);
+        } else {
+            self.remove(number);
+        }
+    }
+
+    pub(crate) fn contains(&self, number: usize) -> bool {
+        let word = self.0.get(number / BITS);
+        word.is_some_and(|word| word >> (number % BITS) & 1 == 1)
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.words().iter().map(|word| word.count_ones() as usize).sum()
+    }
+
+    pub(crate) fn add(&mut self, other: &Self) {
+        if self.0.len() < other.0.len() {
+            self.0.resize(other.0.len(), 0);
+        }
+        for (word, more) in self.0.iter_mut().zip(&other.0) {
+            *word |= more;
+        }
+    }
+
+    /// Adds the intersection of two other sets.
+    pub(crate) fn add_intersection(&mut self, one: &Self, other: &Self) {
+        self.add(&one.intersection(other));
+    }
+
+    pub(crate) fn intersects(&self, other: &Self) -> bool {
+        let mut pairs = self.0.iter().zip(&other.0);
+        pairs.any(|(word, other)| word & other != 0)
+    }
+
+    pub(crate) fn intersection(&self, other: &Self) -> Self {
+        let pairs = self.0.iter().zip(&other.0);
+        Self::of_words(pairs.map(|(word, other)| word & other).collect())
+    }
+
+    pub(crate) fn without(&self, other: &Self) -> Self {
+        let others = other.0.iter().chain(std::iter::repeat(&0));
+        let pairs = self.0.iter().zip(others);
+        Self::of_words(pairs.map(|(word, other)| word & !other).collect())
+    }
+
+    /// Returns the numbers in ascending order.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = usize> + '_ {
+        self.0.iter().enumerate().flat_map(|(number, word)| {
+            let mut left = *word;
+            std::iter::from_fn(move || {
+                if left == 0 {
+                    return None;
+                }
+                let bit = left.trailing_zeros() as usize;
+                left &= left - 1;
+                Some(number * BITS + bit)
+            })
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_are_returned_in_ascending_order() {
+        let set = NodeSet::of([130, 0, 63, 64]);
+        assert_eq!(set.iter().collect::<Vec<_>>(), [0, 63, 64, 130]);
+        assert!(set.contains(130) && !set.contains(131) && !set.contains(9_999));
+    }
+
+    #[test]
+    fn sets_intersect_if_both_have_a_number() {
+        let one = NodeSet::of([1, 99]);
+        assert!(one.intersects(&NodeSet::of([99])));
+        assert!(!one.intersects(&NodeSet::of([2, 500])));
+        assert_eq!(one.intersection(&NodeSet::of([1, 2])), NodeSet::of([1]));
+        assert_eq!(one.without(&NodeSet::of([1, 200])), NodeSet::of([99]));
+    }
+
+    #[test]
+    fn equal_sets_compare_equal_after_any_operations() {
+        let mut set = NodeSet::of([1, 5_000]);
+        set.remove(5_000);
+        assert_eq!(set, NodeSet::of([1]));
+        set.remove(1);
+        assert!(set.is_empty());
+        set.add(&NodeSet::of([700]));
+        assert_eq!(set, NodeSet::of([700]));
+    }
+}
