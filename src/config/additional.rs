@@ -11,10 +11,10 @@ use hydrascale_proto::state::v1::{TailnetEntry, TailnetProvider};
 use hydrascale_state::State;
 use ipnet::IpNet;
 
-use super::oidc::{OidcConfig, ProviderConfig, ROLES};
-use super::scim::{ScimConfig, ScimToken};
-use super::tailnet::defaults;
 use super::{Config, PolicyMode, ProbeConfig};
+use crate::sections::oidc::{OidcConfig, ProviderConfig, ROLES};
+use crate::sections::scim::{ScimConfig, ScimToken};
+use crate::sections::tailnet::defaults;
 
 /// What a replica needs to serve a tailnet.
 #[derive(Clone, Debug, PartialEq)]

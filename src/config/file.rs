@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::data_dir::DirContent;
 use super::error::{ConfigError, ConfigErrors, Origin};
 use super::tree::{Tree, first_document};
+use crate::sections::data_dir::DirContent;
 
 /// File names that are searched for in each directory of the search path, in order.
 const FILE_NAMES: [&str; 3] = ["config.yaml", "config.yml", "config.json"];

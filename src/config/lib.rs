@@ -6,48 +6,24 @@
 //! environment: it is passed in as a map. Every error is one line with the key, the value and the
 //! remedy.
 
-mod acme;
 mod additional;
 mod address;
-mod audit;
-mod backup;
-mod bootstrap;
-mod client;
-mod cluster;
 mod compat;
-mod data_dir;
-mod debug_access;
-mod derp;
-mod derp_sources;
-mod dns;
-mod dns_provider;
 mod duration;
 mod editor;
 mod error;
-mod extra_records;
 mod file;
-mod grpc;
-mod headscale_database;
-mod listeners;
 mod migrate;
-mod oidc;
-mod policy;
 mod ports;
-mod probes;
-mod proxy_protocol;
 mod reader;
 mod reload;
 mod retention;
-mod scim;
-mod sealing;
+mod sections;
 mod settings;
 mod summary;
-mod tailnet;
 pub mod telemetry;
-mod telemetry_settings;
 mod tree;
 mod values;
-mod webhooks;
 
 #[cfg(test)]
 mod tests;
@@ -60,45 +36,45 @@ use std::sync::Arc;
 use hydrascale_netmap::dns::DnsConfig;
 use hydrascale_netmap::{FeatureConfig, NetmapConfig};
 
-pub use self::acme::AcmeConfig;
 pub use self::additional::ServiceConfig;
 pub use self::address::parse_ascii_domain;
 pub use self::address::{
     AuthorityError, DomainError, HostPort, HostPortError, ServerUrl, UrlError,
 };
-pub use self::audit::{AuditConfig, AuditRetention, SyslogAddress};
-pub use self::backup::BackupConfig;
-pub use self::bootstrap::BootstrapConfig;
-pub use self::client::{ApiSecret, ClientConfig, OutputForm};
-pub use self::cluster::ClusterConfig;
-pub use self::data_dir::DirContent;
-pub use self::debug_access::DebugAccess;
-pub use self::derp::{DerpConfig, PublicAddress, RelayCertificate, RelayPortKind};
-pub use self::derp_sources::{DerpLocation, DerpSource, DerpSourcesConfig};
-pub use self::dns::parse_nameserver;
-pub use self::dns_provider::{BuiltinDnsConfig, DnsProviderConfig, Rfc2136Config};
 pub use self::duration::{DurationError, parse_go_duration, parse_prometheus_duration};
 pub use self::error::{ConfigError, ConfigErrors, Notice, Origin};
-pub use self::extra_records::{ExtraRecordsError, ExtraRecordsFile};
 pub use self::file::{Environment, find_config_file};
-pub use self::headscale_database::{HeadscaleDatabase, PostgresServer};
-pub use self::listeners::{Listeners, TlsFiles};
 pub use self::migrate::{Migration, MigrationError, migrate};
-pub use self::oidc::{ClaimNames, ClientSecret, OidcConfig, PkceMethod, ProviderConfig};
-pub use self::policy::{PolicyConfig, PolicyMode};
 pub use self::ports::OpenPort;
-pub use self::probes::ProbeConfig;
-pub use self::proxy_protocol::ProxyProtocolConfig;
 use self::reader::Reader;
 pub use self::retention::Retention;
-pub use self::scim::{ScimConfig, ScimToken, ScimTokenError, read_scim_token};
-pub use self::sealing::SealingKeySource;
+pub use self::sections::acme::AcmeConfig;
+pub use self::sections::audit::{AuditConfig, AuditRetention, SyslogAddress};
+pub use self::sections::backup::BackupConfig;
+pub use self::sections::bootstrap::BootstrapConfig;
+pub use self::sections::client::{ApiSecret, ClientConfig, OutputForm};
+pub use self::sections::cluster::ClusterConfig;
+pub use self::sections::data_dir::DirContent;
+pub use self::sections::debug_access::DebugAccess;
+pub use self::sections::derp::{DerpConfig, PublicAddress, RelayCertificate, RelayPortKind};
+pub use self::sections::derp_sources::{DerpLocation, DerpSource, DerpSourcesConfig};
+pub use self::sections::dns::parse_nameserver;
+pub use self::sections::dns_provider::{BuiltinDnsConfig, DnsProviderConfig, Rfc2136Config};
+pub use self::sections::extra_records::{ExtraRecordsError, ExtraRecordsFile};
+pub use self::sections::headscale_database::{HeadscaleDatabase, PostgresServer};
+pub use self::sections::listeners::{Listeners, TlsFiles};
+pub use self::sections::oidc::{ClaimNames, ClientSecret, OidcConfig, PkceMethod, ProviderConfig};
+pub use self::sections::policy::{PolicyConfig, PolicyMode};
+pub use self::sections::probes::ProbeConfig;
+pub use self::sections::proxy_protocol::ProxyProtocolConfig;
+pub use self::sections::scim::{ScimConfig, ScimToken, ScimTokenError, read_scim_token};
+pub use self::sections::sealing::SealingKeySource;
+pub use self::sections::tailnet::TailnetConfig;
+pub use self::sections::telemetry_settings::{LogConfig, LogFormat, OtlpConfig};
+pub use self::sections::webhooks::WebhooksConfig;
 pub use self::settings::{SettingError, find_setting, parse_setting};
 pub use self::summary::{digest_key, settings_digests};
-pub use self::tailnet::TailnetConfig;
-pub use self::telemetry_settings::{LogConfig, LogFormat, OtlpConfig};
 use self::values::Values;
-pub use self::webhooks::WebhooksConfig;
 
 /// Complete, validated configuration of a replica.
 #[derive(Clone, Debug)]
@@ -202,11 +178,11 @@ impl Config {
         let noise_key_import = reader.path("noise.private_key_path");
         let mut tailnet = TailnetConfig::read(&mut reader);
         let extra_records_path = reader.path("dns.extra_records_path");
-        let mut dns = dns::read(&mut reader, &server_url, extra_records_path.is_some());
+        let mut dns = sections::dns::read(&mut reader, &server_url, extra_records_path.is_some());
         let dns_provider = DnsProviderConfig::read(&mut reader, &dns.base_domain);
         dns.certificates = dns_provider.is_some();
         let provider = dns_provider.as_ref();
-        let funnel_addresses = dns_provider::read_funnel_addresses(&mut reader);
+        let funnel_addresses = sections::dns_provider::read_funnel_addresses(&mut reader);
         let acme = AcmeConfig::read(&mut reader, &server_url, provider, &dns.base_domain);
         let headscale_database = HeadscaleDatabase::read(&mut reader);
         let headscale_file = headscale_database
@@ -214,7 +190,7 @@ impl Config {
             .and_then(HeadscaleDatabase::path)
             .or(noise_key_import.as_deref());
         let cluster = ClusterConfig::read(&mut reader, headscale_file);
-        let around = derp::Surroundings {
+        let around = sections::derp::Surroundings {
             server_url: &server_url,
             client_port: listeners.client,
             has_tls: tls.is_some() || acme.is_some(),

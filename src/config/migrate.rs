@@ -8,8 +8,8 @@ use super::editor::{Editor, NotBlockStyle};
 use super::error::ConfigErrors;
 use super::file::Environment;
 use super::reader::scalars;
-use super::tailnet::DEFAULT_PREFIX;
 use super::tree::Value;
+use crate::sections::tailnet::DEFAULT_PREFIX;
 
 /// Result of a migration.
 #[derive(Debug)]

@@ -12,10 +12,10 @@ use ipnet::{Ipv4Net, Ipv6Net};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::derp_sources::DerpLocation;
-use super::dns_provider::DnsProviderConfig;
-use super::oidc::ProviderConfig;
 use super::{Config, PolicyMode};
+use crate::sections::derp_sources::DerpLocation;
+use crate::sections::dns_provider::DnsProviderConfig;
+use crate::sections::oidc::ProviderConfig;
 
 /// Maximum number of notices, and of warnings: the summary is part of a replica's row.
 const LINES_MAX: usize = 32;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use ipnet::IpNet;
 
-use super::reader::Reader;
+use crate::reader::Reader;
 
 /// Access to the debug pages, beside that from loopback and tailnet addresses.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,7 +17,7 @@ pub struct DebugAccess {
 }
 
 impl DebugAccess {
-    pub(super) fn read(reader: &mut Reader<'_>) -> Self {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Self {
         let environment = reader.environment();
         let mut networks = Vec::new();
         for name in ["TS_ALLOW_DEBUG_IP", "TS_DEBUG_TRUSTED_CIDRS"] {

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::compat::is_set;
-use super::reader::Reader;
+use crate::compat::is_set;
+use crate::reader::Reader;
 
 const INTERVAL_KEY: &str = "node.routes.ha.probe_interval";
 const TIMEOUT_KEY: &str = "node.routes.ha.probe_timeout";
@@ -22,7 +22,7 @@ pub struct ProbeConfig {
 }
 
 impl ProbeConfig {
-    pub(super) fn read(reader: &mut Reader<'_>) -> Self {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Self {
         let interval = reader.duration(INTERVAL_KEY);
         let enabled = match interval {
             Some(interval) => !interval.is_zero(),

@@ -2,7 +2,7 @@
 
 use ipnet::IpNet;
 
-use super::reader::Reader;
+use crate::reader::Reader;
 
 /// Delivery of events. The settings of the leader are in effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -12,7 +12,7 @@ pub struct WebhooksConfig {
 }
 
 impl WebhooksConfig {
-    pub(super) fn read(reader: &mut Reader<'_>) -> Self {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Self {
         let parse = |text: &str| text.parse().or(Err("must be a network such as 10.0.0.7/32"));
         Self { allowed_networks: reader.parse_list("webhooks.allowed_networks", parse) }
     }

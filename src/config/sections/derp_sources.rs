@@ -10,8 +10,8 @@ use std::time::Duration;
 use hydrascale_state::DERP_SOURCES_MAX;
 use reqwest::Url;
 
-use super::address::ServerUrl;
-use super::reader::Reader;
+use crate::address::ServerUrl;
+use crate::reader::Reader;
 
 /// Default of `derp.update_frequency`, as in headscale.
 const UPDATE_INTERVAL: Duration = Duration::from_hours(3);
@@ -54,7 +54,7 @@ impl fmt::Debug for DerpSource {
 }
 
 impl DerpSourcesConfig {
-    pub(super) fn read(reader: &mut Reader<'_>, server_url: &ServerUrl) -> Self {
+    pub(crate) fn read(reader: &mut Reader<'_>, server_url: &ServerUrl) -> Self {
         let mut config = Self {
             sources: Vec::new(),
             update_interval: read_interval(reader),

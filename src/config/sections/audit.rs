@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::address::HostPort;
-use super::duration::parse_prometheus_duration;
-use super::reader::Reader;
+use crate::address::HostPort;
+use crate::duration::parse_prometheus_duration;
+use crate::reader::Reader;
 
 const AGE: Duration = Duration::from_secs(365 * 24 * 3600);
 /// Minimum of `audit.max_age`, so that a misread unit does not erase the log.
@@ -45,7 +45,7 @@ pub enum SyslogAddress {
 }
 
 impl AuditConfig {
-    pub(super) fn read(reader: &mut Reader<'_>) -> Self {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Self {
         let age_max = reader.parse("audit.max_age", parse_prometheus_duration).unwrap_or(AGE);
         if age_max < AGE_MIN {
             reader.fail_key("audit.max_age", "must be a day or more");

@@ -7,19 +7,19 @@ use hydrascale_netmap::dns::{DnsConfig, ExtraRecord};
 use hydrascale_netmap::rust_client_takes_resolver;
 use hydrascale_types::tailcfg::{DnsRecord, needs_escape};
 
-use super::address::{ServerUrl, parse_domain};
-use super::compat::is_set;
-use super::error::{ConfigError, Origin};
 use super::extra_records::{ExtraRecordsError, check_record};
-use super::reader::{Reader, Setting, scalars, single_values};
-use super::tree::{Entry, Tree, Value};
+use crate::address::{ServerUrl, parse_domain};
+use crate::compat::is_set;
+use crate::error::{ConfigError, Origin};
+use crate::reader::{Reader, Setting, scalars, single_values};
+use crate::tree::{Entry, Tree, Value};
 
 const BASE_DOMAIN: &str = "dns.base_domain";
 /// Consequence of an invalid entry. headscale sends it to the clients, which cannot use it.
 const LEFT_OUT: &str = "it is left out";
 
 /// Reads the `dns:` part. `has_records_file` is true if `dns.extra_records_path` is set.
-pub(super) fn read(
+pub(crate) fn read(
     reader: &mut Reader<'_>,
     server_url: &ServerUrl,
     has_records_file: bool,

@@ -5,8 +5,8 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use super::file::Environment;
-use super::reader::Reader;
+use crate::file::Environment;
+use crate::reader::Reader;
 
 /// Database of headscale.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,7 +30,7 @@ pub struct PostgresServer {
 
 impl HeadscaleDatabase {
     /// Returns `None` if the configuration names no database. The types are checked elsewhere.
-    pub(super) fn read(reader: &mut Reader<'_>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let is_postgres = ["database.type", "db_type"]
             .into_iter()
             .find_map(|key| reader.setting(key))

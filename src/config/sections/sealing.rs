@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use super::reader::Reader;
+use crate::reader::Reader;
 
 /// Place from which a replica reads the text of a key file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub enum SealingKeySource {
 }
 
 impl SealingKeySource {
-    pub(super) fn read(reader: &mut Reader<'_>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Option<Self> {
         const FILE: &str = "cluster.sealing_key_file";
         const VARIABLE: &str = "cluster.sealing_key_env";
         const CREDENTIAL: &str = "cluster.sealing_key_credential";

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use hydrascale_net::tailnet_path::split_tailnet_url;
 
-use super::error::{ConfigErrors, Notice};
-use super::file::{self, Environment};
-use super::reader::Reader;
+use crate::error::{ConfigErrors, Notice};
+use crate::file::{self, Environment};
+use crate::reader::Reader;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const UNIX_SOCKET: &str = "/var/run/headscale/headscale.sock";
@@ -82,7 +82,7 @@ impl ClientConfig {
         reader.finish().map(|notices| (client, notices))
     }
 
-    pub(super) fn read(reader: &mut Reader<'_>) -> Self {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Self {
         let entries = reader.list("cli.address");
         let addresses = entries.iter().flat_map(|item| item.split(',')).map(str::trim);
         let (addresses, tailnet) =

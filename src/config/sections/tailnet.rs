@@ -7,14 +7,14 @@ use hydrascale_state::settings::{Kind, Setting};
 use hydrascale_types::format_duration;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
-use super::compat::is_set;
-use super::duration::parse_prometheus_duration;
 use super::oidc::{OidcConfig, ProviderConfig};
-use super::reader::Reader;
-use super::settings::parse;
+use crate::compat::is_set;
+use crate::duration::parse_prometheus_duration;
+use crate::reader::Reader;
+use crate::settings::parse;
 
 /// Range of a file of headscale 0.22 that names none.
-pub(super) const DEFAULT_PREFIX: &str = "100.64.0.0/10";
+pub(crate) const DEFAULT_PREFIX: &str = "100.64.0.0/10";
 /// Lifetime that headscale 0.22 uses if `oidc.expiry` is invalid.
 const FORMER_EXPIRY: Duration = Duration::from_hours(180 * 24);
 /// Lower limit, so that an ephemeral node survives a missed keep-alive (60 s) and the reconnection.
@@ -37,7 +37,7 @@ pub struct TailnetConfig {
 }
 
 impl TailnetConfig {
-    pub(super) fn read(reader: &mut Reader<'_>) -> Self {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Self {
         let (ipv4_prefix, ipv6_prefix) = read_prefixes(reader);
         let mut settings = Settings { ipv4_prefix, ipv6_prefix, ..Settings::default() };
         for setting in Setting::in_file() {
@@ -52,7 +52,7 @@ impl TailnetConfig {
     }
 
     /// Applies the default of `node.expiry_warning`, which depends on the identity providers.
-    pub(super) fn adapt_to(&mut self, oidc: &OidcConfig, reader: &mut Reader<'_>) {
+    pub(crate) fn adapt_to(&mut self, oidc: &OidcConfig, reader: &mut Reader<'_>) {
         let written = reader.setting(Setting::ExpiryWarning.key());
         if written.is_none_or(|value| value.text().is_none_or(str::is_empty)) {
             self.settings.expiry_warning = defaults(&oidc.providers).expiry_warning;
@@ -61,7 +61,7 @@ impl TailnetConfig {
 }
 
 /// Returns the default settings of a tailnet with these identity providers.
-pub(super) fn defaults(providers: &[ProviderConfig]) -> Settings {
+pub(crate) fn defaults(providers: &[ProviderConfig]) -> Settings {
     let mut settings = Settings::default();
     // Keys that expire with an ID token would have the warning all the time.
     if providers.iter().any(|provider| provider.use_expiry_from_token) {

@@ -2,16 +2,16 @@
 
 use std::net::{Ipv6Addr, SocketAddr};
 
-use super::address::read_listen_addr;
-use super::compat::is_set;
-use super::reader::Reader;
+use crate::address::read_listen_addr;
+use crate::compat::is_set;
+use crate::reader::Reader;
 
 const KEY: &str = "grpc_listen_addr";
 const PORT: u16 = 50443;
 
 /// Returns the address if the port is open: with TLS or `grpc_allow_insecure`, as in headscale. The
 /// address of a closed port is not parsed, because headscale starts with any value there.
-pub(super) fn read(reader: &mut Reader<'_>) -> Option<SocketAddr> {
+pub(crate) fn read(reader: &mut Reader<'_>) -> Option<SocketAddr> {
     let is_insecure = reader.bool("grpc_allow_insecure") == Some(true);
     let has_tls = is_set(reader, "tls_cert_path") || is_set(reader, "tls_letsencrypt_hostname");
     if !has_tls && !is_insecure {

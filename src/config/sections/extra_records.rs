@@ -6,7 +6,7 @@ use hydrascale_netmap::dns::ExtraRecord;
 use hydrascale_state::{ALIAS, EXTRA_RECORDS_MAX, is_service_name};
 use hydrascale_types::tailcfg::{self, DecodeError, DnsRecord};
 
-use super::address::{DomainError, parse_domain};
+use crate::address::{DomainError, parse_domain};
 
 /// Additional DNS records of a file.
 #[derive(Debug, PartialEq, Eq)]
@@ -54,7 +54,7 @@ impl ExtraRecordsFile {
 /// Validates a record. Returns `None` for other types than `A`, `AAAA` and `ALIAS`, which clients
 /// ignore. An absent type follows from the address. The name is converted to lower case, because
 /// clients find no other.
-pub(super) fn check_record(record: &DnsRecord) -> Result<Option<ExtraRecord>, ExtraRecordsError> {
+pub(crate) fn check_record(record: &DnsRecord) -> Result<Option<ExtraRecord>, ExtraRecordsError> {
     let DnsRecord { name, r#type: wanted, value } = record;
     let wanted = wanted.to_ascii_uppercase();
     if !["", "A", "AAAA", ALIAS].contains(&wanted.as_str()) {

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::reader::Reader;
+use crate::reader::Reader;
 
 /// The `policy:` section.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub enum PolicyMode {
 }
 
 impl PolicyConfig {
-    pub(super) fn read(reader: &mut Reader<'_>) -> Self {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Self {
         let path = reader.path("policy.path");
         let given = reader.parse("policy.mode", |text| match text {
             "file" => Ok(PolicyMode::File),

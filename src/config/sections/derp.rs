@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 
 use hydrascale_types::relay_field::{InvalidRelayField, RelayField, is_dialable};
 
-use super::address::{ServerUrl, parse_listen_addr, read_listen_addr};
 use super::cluster::ClusterConfig;
 use super::listeners::check_readable;
-use super::reader::Reader;
+use crate::address::{ServerUrl, parse_listen_addr, read_listen_addr};
+use crate::reader::Reader;
 
 const RELAY_PORT: u16 = 8443;
 const STUN_PORT: u16 = 3478;
@@ -102,13 +102,13 @@ impl fmt::Display for PublicAddress {
 }
 
 /// Settings of other sections that the relay's defaults depend on.
-pub(super) struct Surroundings<'a> {
-    pub(super) server_url: &'a ServerUrl,
-    pub(super) client_port: SocketAddr,
+pub(crate) struct Surroundings<'a> {
+    pub(crate) server_url: &'a ServerUrl,
+    pub(crate) client_port: SocketAddr,
     /// True if the client port has a certificate.
-    pub(super) has_tls: bool,
-    pub(super) cluster: &'a ClusterConfig,
-    pub(super) noise_key: Option<&'a Path>,
+    pub(crate) has_tls: bool,
+    pub(crate) cluster: &'a ClusterConfig,
+    pub(crate) noise_key: Option<&'a Path>,
 }
 
 impl Surroundings<'_> {
@@ -153,7 +153,7 @@ pub enum RelayCertificate {
 }
 
 impl DerpConfig {
-    pub(super) fn read(reader: &mut Reader<'_>, around: &Surroundings<'_>) -> Self {
+    pub(crate) fn read(reader: &mut Reader<'_>, around: &Surroundings<'_>) -> Self {
         let server_url = around.server_url;
         let certificate = read_certificate(reader);
         let host = read_text(reader, "cluster.derp.public_host", RelayField::Host);

@@ -3,8 +3,8 @@
 
 use std::path::PathBuf;
 
-use super::address::HostPort;
-use super::reader::Reader;
+use crate::address::HostPort;
+use crate::reader::Reader;
 
 /// Maximum number of replicas: more voters make commits slower and hardly improve availability.
 const REPLICAS_MAX: usize = 9;
@@ -20,7 +20,7 @@ pub struct BootstrapConfig {
 
 impl BootstrapConfig {
     /// Returns `None` if automatic bootstrap is not configured. `peers` is `cluster.peers`.
-    pub(super) fn read(reader: &mut Reader<'_>, peers: &[HostPort]) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'_>, peers: &[HostPort]) -> Option<Self> {
         const EXPECT: &str = "cluster.bootstrap_expect";
         const PEERS: &str = "cluster.peers";
         const SECRET: &str = "cluster.bootstrap_secret_file";

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use hydrascale_machine::FEATURE_LEVELS;
 
-use super::address::{HostPort, parse_listen_addr};
 use super::bootstrap::BootstrapConfig;
 use super::data_dir;
-use super::reader::Reader;
 use super::sealing::SealingKeySource;
+use crate::address::{HostPort, parse_listen_addr};
+use crate::reader::Reader;
 
 const PEER_PORT: u16 = 7443;
 /// Keys that only a replica with peers needs.
@@ -112,7 +112,7 @@ pub struct ClusterConfig {
 
 impl ClusterConfig {
     /// Reads the block. `headscale_file` is a file in headscale's data directory.
-    pub(super) fn read(reader: &mut Reader<'_>, headscale_file: Option<&Path>) -> Self {
+    pub(crate) fn read(reader: &mut Reader<'_>, headscale_file: Option<&Path>) -> Self {
         let peers = reader.parse_list("cluster.peers", HostPort::parse);
         let bootstrap = BootstrapConfig::read(reader, &peers);
         let rejoin_secret_file = reader.path(REJOIN_SECRET);

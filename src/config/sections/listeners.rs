@@ -5,11 +5,11 @@ use std::path::PathBuf;
 
 use ipnet::IpNet;
 
-use super::address::read_listen_addr;
 use super::debug_access::DebugAccess;
 use super::grpc;
 use super::proxy_protocol::ProxyProtocolConfig;
-use super::reader::Reader;
+use crate::address::read_listen_addr;
+use crate::reader::Reader;
 
 const UNIX_SOCKET: &str = "/var/run/headscale/headscale.sock";
 const UNIX_SOCKET_MODE: u32 = 0o770;
@@ -45,7 +45,7 @@ pub struct TlsFiles {
 }
 
 impl Listeners {
-    pub(super) fn read(reader: &mut Reader<'_>) -> Self {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Self {
         let local = |port| SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port);
         let client = read_listen_addr(reader, "listen_addr").unwrap_or_else(|| local(8080));
         Self {
@@ -90,7 +90,7 @@ fn parse_mode(text: &str) -> Result<u32, &'static str> {
         .ok_or("must be a file mode in octal, such as \"0770\"")
 }
 
-pub(super) fn parse_proxy(text: &str) -> Result<IpNet, ProxyNetworkError> {
+pub(crate) fn parse_proxy(text: &str) -> Result<IpNet, ProxyNetworkError> {
     let net: IpNet = text
         .parse()
         .or_else(|_| text.parse::<IpAddr>().map(IpNet::from))
@@ -103,7 +103,7 @@ pub(super) fn parse_proxy(text: &str) -> Result<IpNet, ProxyNetworkError> {
 
 /// Error of [`parse_proxy`].
 #[derive(Debug, thiserror::Error)]
-pub(super) enum ProxyNetworkError {
+pub(crate) enum ProxyNetworkError {
     #[error("must be a network such as 10.0.0.0/8")]
     Syntax,
     #[error("trusts every address; list only the networks of your proxies")]
@@ -111,7 +111,7 @@ pub(super) enum ProxyNetworkError {
 }
 
 impl TlsFiles {
-    pub(super) fn read(reader: &mut Reader<'_>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let cert = reader.path("tls_cert_path");
         let key = reader.path("tls_key_path");
         let acme = reader.string("tls_letsencrypt_hostname");
@@ -144,7 +144,7 @@ impl TlsFiles {
 
 /// Records an error if a file is unreadable, so that it is reported at the start and not at the
 /// first TLS handshake.
-pub(super) fn check_readable(reader: &mut Reader<'_>, key: &str, path: &std::path::Path) {
+pub(crate) fn check_readable(reader: &mut Reader<'_>, key: &str, path: &std::path::Path) {
     if let Err(error) = std::fs::File::open(path)
         && let Some(setting) = reader.setting(key)
     {

@@ -10,8 +10,8 @@ use hickory_proto::dnssec::DnsSecError;
 use hickory_proto::rr::rdata::tsig::TsigAlgorithm;
 use hickory_proto::rr::{Name, TSigner};
 
-use super::address::{DomainError, HostPort, parse_ascii_domain, parse_listen_addr};
-use super::reader::Reader;
+use crate::address::{DomainError, HostPort, parse_ascii_domain, parse_listen_addr};
+use crate::reader::Reader;
 
 const PROVIDER: &str = "dns.certificates.provider";
 /// Tolerated difference between the clocks of a replica and a name server (RFC 8945, section 10).
@@ -64,7 +64,7 @@ impl fmt::Debug for Rfc2136Config {
 
 impl DnsProviderConfig {
     /// Returns `None` if no provider is configured.
-    pub(super) fn read(reader: &mut Reader<'_>, base_domain: &str) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'_>, base_domain: &str) -> Option<Self> {
         let provider = reader.string(PROVIDER);
         for name in ["builtin", "rfc2136"] {
             let block = format!("dns.certificates.{name}");
@@ -84,7 +84,7 @@ impl DnsProviderConfig {
     }
 }
 
-pub(super) fn read_funnel_addresses(reader: &mut Reader<'_>) -> BTreeSet<IpAddr> {
+pub(crate) fn read_funnel_addresses(reader: &mut Reader<'_>) -> BTreeSet<IpAddr> {
     const KEY: &str = "dns.funnel_addresses";
     let addresses = BTreeSet::from_iter(reader.parse_list(KEY, |text| {
         let ip = text.parse().ok().map(|ip: IpAddr| ip.to_canonical());

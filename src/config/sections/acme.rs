@@ -12,9 +12,9 @@ use hydrascale_netmap::dns::CHALLENGE_PREFIX;
 use hydrascale_proto::state::v1::{AcmeChallengeType, AcmeSettings};
 use instant_acme::LetsEncrypt;
 
-use super::address::{DomainError, ServerUrl, UrlError, parse_ascii_domain, read_listen_addr};
 use super::dns_provider::DnsProviderConfig;
-use super::reader::Reader;
+use crate::address::{DomainError, ServerUrl, UrlError, parse_ascii_domain, read_listen_addr};
+use crate::reader::Reader;
 
 const HOSTNAME: &str = "tls_letsencrypt_hostname";
 const CHALLENGE_TYPE: &str = "tls_letsencrypt_challenge_type";
@@ -32,7 +32,7 @@ pub struct AcmeConfig {
 
 impl AcmeConfig {
     /// Returns `None` without a host name, and if a value is invalid.
-    pub(super) fn read(
+    pub(crate) fn read(
         reader: &mut Reader<'_>,
         server_url: &ServerUrl,
         provider: Option<&DnsProviderConfig>,

@@ -7,15 +7,15 @@ use std::time::Duration;
 use hydrascale_proto::state::v1::{ScimProvider, ScimRole};
 use hydrascale_state::{User, UserRole, provider_group};
 
-use super::address::ServerUrl;
 use super::client::ApiSecret;
-use super::compat::is_set;
-use super::duration::parse_go_duration;
-use super::file::Environment;
-use super::reader::Reader;
 use super::scim::ScimConfig;
-use super::tree::Value;
-use super::values::to_json;
+use crate::address::ServerUrl;
+use crate::compat::is_set;
+use crate::duration::parse_go_duration;
+use crate::file::Environment;
+use crate::reader::Reader;
+use crate::tree::Value;
+use crate::values::to_json;
 
 /// Name of the provider whose keys are directly under `oidc`.
 const DEFAULT_NAME: &str = "default";
@@ -24,7 +24,7 @@ const NAME_BYTES_MAX: usize = 32;
 /// Default of `refresh_grace_period`.
 const GRACE_PERIOD: Duration = Duration::from_secs(3600);
 /// Keys under `roles`. A member of several groups gets the first of their roles.
-pub(super) const ROLES: [(&str, UserRole); 6] = [
+pub(crate) const ROLES: [(&str, UserRole); 6] = [
     ("owner", UserRole::Owner),
     ("admin", UserRole::Admin),
     ("network_admin", UserRole::NetworkAdmin),
@@ -153,7 +153,7 @@ pub enum PkceMethod {
 }
 
 impl OidcConfig {
-    pub(super) fn read(reader: &mut Reader<'_>) -> Self {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Self {
         let mut providers = Vec::from_iter(ProviderConfig::read(reader, "oidc", DEFAULT_NAME));
         for name in provider_names(reader) {
             let block = format!("oidc.providers.{name}");

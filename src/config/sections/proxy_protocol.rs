@@ -3,7 +3,7 @@
 use hydrascale_net::proxy_protocol::ProxySenders;
 
 use super::listeners::parse_proxy;
-use super::reader::Reader;
+use crate::reader::Reader;
 
 /// Senders of the PROXY protocol, by listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,7 +17,7 @@ pub struct ProxyProtocolConfig {
 }
 
 impl ProxyProtocolConfig {
-    pub(super) fn read(reader: &mut Reader<'_>) -> Self {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Self {
         let is_optional = reader.bool("proxy_protocol.optional").unwrap_or(false);
         let mut senders =
             |key| ProxySenders { networks: reader.parse_list(key, parse_proxy), is_optional };

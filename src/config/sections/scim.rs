@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::reader::Reader;
+use crate::reader::Reader;
 
 /// Minimum length of a token: guesses are not rate limited.
 const TOKEN_BYTES_MIN: usize = 32;
@@ -27,7 +27,7 @@ pub enum ScimToken {
 
 impl ScimConfig {
     /// An unusable file is only a warning, because the file is read again for later requests.
-    pub(super) fn read(reader: &mut Reader<'_>, block: &str) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'_>, block: &str) -> Option<Self> {
         let key = format!("{block}.token_path");
         let required = reader.bool(&format!("{block}.required"));
         let Some(token_path) = reader.path(&key) else {

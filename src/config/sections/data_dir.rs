@@ -6,7 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::reader::Reader;
+use crate::reader::Reader;
 
 const KEY: &str = "cluster.data_dir";
 /// Default of `cluster.data_dir` if there is no directory of headscale.
@@ -28,7 +28,7 @@ pub enum DirContent {
 
 /// Reads `cluster.data_dir`. Without it, a directory that contains a replica is used: the default
 /// one, or the one beside `headscale_file`. `explicit` is true if there is a `cluster:` block.
-pub(super) fn read(
+pub(crate) fn read(
     reader: &mut Reader<'_>,
     headscale_file: Option<&Path>,
     explicit: bool,

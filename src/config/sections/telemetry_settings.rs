@@ -2,7 +2,7 @@
 
 use tracing::level_filters::LevelFilter;
 
-use super::reader::Reader;
+use crate::reader::Reader;
 
 /// The `log:` section.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub struct OtlpConfig {
 }
 
 impl LogConfig {
-    pub(super) fn read(reader: &mut Reader<'_>) -> Self {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Self {
         let level = reader.string("log.level").map_or(LevelFilter::INFO, |text| {
             parse_level(&text).unwrap_or_else(|| {
                 reader.tolerating("debug is used, as in headscale", |reader| {
@@ -66,7 +66,7 @@ fn parse_level(text: &str) -> Option<LevelFilter> {
 }
 
 impl OtlpConfig {
-    pub(super) fn read(reader: &mut Reader<'_>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let endpoint = reader.parse("otlp.endpoint", |text| {
             if text.starts_with("http://") || text.starts_with("https://") {
                 Ok(text.to_owned())

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use super::reader::Reader;
+use crate::reader::Reader;
 
 /// Minimum interval: shorter ones would keep a replica busy with backups.
 const INTERVAL_MIN: Duration = Duration::from_secs(60);
@@ -24,7 +24,7 @@ pub struct BackupConfig {
 
 impl BackupConfig {
     /// Returns `None` if no directory is set.
-    pub(super) fn read(reader: &mut Reader<'_>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let directory = reader.path("backup.directory");
         let interval = reader.duration("backup.interval");
         let keep = reader.integer("backup.keep", 1, KEEP_MAX);
