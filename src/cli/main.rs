@@ -6,8 +6,9 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
+use hydrascale_cli::Output;
+use hydrascale_cli::commands::{cluster, tailnets};
 use hydrascale_cli::program::{self, CommonCommand, Invocation, block_on};
-use hydrascale_cli::{Output, cluster, tailnets};
 use hydrascale_config::Environment;
 
 #[derive(Debug, Subcommand)]

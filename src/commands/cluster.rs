@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use hydrascale_cli::{Context, Value, cluster};
+use hydrascale_cli::commands::cluster;
+use hydrascale_cli::{Context, Value};
 use hydrascale_config::ClusterConfig;
 use hydrascale_raft::{JoinToken, Replica};
 use hydrascale_server::{check_init, check_providers, decline_import, raft_config};

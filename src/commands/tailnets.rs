@@ -1,7 +1,8 @@
 //! `tailnets`: the commands of the API, and the export of one tailnet.
 
 use clap::Subcommand;
-use hydrascale_cli::{Context, tailnets};
+use hydrascale_cli::Context;
+use hydrascale_cli::commands::tailnets;
 
 use super::migration::{self, ExportArgs};
 

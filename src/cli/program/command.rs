@@ -5,32 +5,33 @@ use clap_complete::Shell;
 use hydrascale_config::{ClientConfig, OutputForm};
 
 use super::{Invocation, block_on, completion, version};
-use crate::access::AccessCommand;
-use crate::apikeys::ApikeysCommand;
-use crate::audit::AuditCommand;
-use crate::auth::AuthCommand;
-use crate::certificate::CertificateCommand;
-use crate::credentials::CredentialsCommand;
-use crate::debug::DebugCommand;
-use crate::dns::DnsCommand;
-use crate::federated_identities::FederatedIdentitiesCommand;
-use crate::login::LoginArgs;
-use crate::nodes::NodesCommand;
-use crate::oauth_clients::OauthClientsCommand;
-use crate::oidc::OidcCommand;
-use crate::policy::PolicyCommand;
-use crate::preauthkeys::PreauthkeysCommand;
-use crate::reservations::ReservationsCommand;
-use crate::routes::RoutesCommand;
-use crate::services::ServicesCommand;
-use crate::settings::SettingsCommand;
-use crate::users::UsersCommand;
-use crate::webhooks::WebhooksCommand;
-use crate::{
-    Context, Spelling, access, apikeys, audit, auth, certificate, credentials, debug, dns,
-    federated_identities, health, login, nodes, oauth_clients, oidc, policy, preauthkeys,
-    reservations, routes, services, settings, users, webhooks,
+use crate::commands::access::AccessCommand;
+use crate::commands::apikeys::ApikeysCommand;
+use crate::commands::audit::AuditCommand;
+use crate::commands::auth::AuthCommand;
+use crate::commands::certificate::CertificateCommand;
+use crate::commands::credentials::CredentialsCommand;
+use crate::commands::debug::DebugCommand;
+use crate::commands::dns::DnsCommand;
+use crate::commands::federated_identities::FederatedIdentitiesCommand;
+use crate::commands::login::LoginArgs;
+use crate::commands::nodes::NodesCommand;
+use crate::commands::oauth_clients::OauthClientsCommand;
+use crate::commands::oidc::OidcCommand;
+use crate::commands::policy::PolicyCommand;
+use crate::commands::preauthkeys::PreauthkeysCommand;
+use crate::commands::reservations::ReservationsCommand;
+use crate::commands::routes::RoutesCommand;
+use crate::commands::services::ServicesCommand;
+use crate::commands::settings::SettingsCommand;
+use crate::commands::users::UsersCommand;
+use crate::commands::webhooks::WebhooksCommand;
+use crate::commands::{
+    access, apikeys, audit, auth, certificate, credentials, debug, dns, federated_identities,
+    health, login, nodes, oauth_clients, oidc, policy, preauthkeys, reservations, routes, services,
+    settings, users, webhooks,
 };
+use crate::{Context, Spelling};
 
 // Commands that need no part of the server. clap would print a doc comment as the program's description.
 #[derive(Debug, Subcommand)]

@@ -12,8 +12,8 @@ use hydrascale_api_types::nodes::{GET_NODE, LIST_NODES, RoutesRequest, SET_APPRO
 use ipnet::IpNet;
 use serde::Serialize;
 
+use super::nodes;
 use crate::context::Context;
-use crate::nodes;
 use crate::table::Table;
 use crate::value::Value;
 

@@ -11,9 +11,10 @@ use hydrascale_api_types::{Call, NoBody};
 use hydrascale_config::{OutputForm, parse_prometheus_duration};
 use serde_json::{Map, Value, json};
 
+use super::nodes;
 use crate::context::Context;
 use crate::table::Table;
-use crate::{nodes, time};
+use crate::time;
 
 /// The `nodes attributes` and `nodes posture` commands.
 #[derive(Debug, Subcommand)]
@@ -50,12 +51,12 @@ pub struct AttributeArgs {
 
 /// Attributes that a command works on.
 #[derive(Clone, Copy)]
-pub(super) enum Group {
+pub(crate) enum Group {
     Node,
     Posture,
 }
 
-pub(super) async fn run(
+pub(crate) async fn run(
     group: Group,
     command: AttributesCommand,
     context: &mut Context<'_, '_>,

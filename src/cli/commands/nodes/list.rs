@@ -11,9 +11,10 @@ use hydrascale_net::clock;
 
 use super::filter::Filter;
 use crate::args::Spelling;
+use crate::commands::users;
 use crate::context::Context;
 use crate::table::{Cell, Table, or_empty};
-use crate::{time, users};
+use crate::time;
 
 /// Arguments of `nodes list`.
 #[derive(Debug, Args)]

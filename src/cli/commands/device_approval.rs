@@ -16,7 +16,7 @@ pub enum ApprovalCommand {
     Status,
 }
 
-pub(super) async fn run(
+pub(crate) async fn run(
     command: ApprovalCommand,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {

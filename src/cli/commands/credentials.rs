@@ -5,8 +5,8 @@ use hydrascale_api_types::creators::{
     CONFIRM_SECRET, EntityJson, GET_LINEAGE, REVOKE_STOLEN, RevokeRequest,
 };
 
+use super::nodes;
 use crate::context::Context;
-use crate::nodes;
 use crate::table::Table;
 
 /// The `credentials` commands.
@@ -105,7 +105,7 @@ fn describe(entity: &EntityJson) -> String {
 }
 
 /// Returns a title and a table of entities.
-pub(super) fn section(title: &str, entities: &[EntityJson]) -> String {
+pub(crate) fn section(title: &str, entities: &[EntityJson]) -> String {
     if entities.is_empty() {
         return format!("{title}: none");
     }
@@ -113,7 +113,7 @@ pub(super) fn section(title: &str, entities: &[EntityJson]) -> String {
 }
 
 /// Returns a table with one row for each entity.
-pub(super) fn table<'a>(entities: impl IntoIterator<Item = &'a EntityJson>) -> Table {
+pub(crate) fn table<'a>(entities: impl IntoIterator<Item = &'a EntityJson>) -> Table {
     let mut table = Table::new(&["ID", "Name", "Details"]);
     for entity in entities {
         table.row([&entity.id, &entity.name, &entity.details].map(|cell| cell.as_str().into()));

@@ -10,9 +10,9 @@ use hydrascale_api_types::v2::keys::{
 };
 use hydrascale_config::OutputForm;
 
+use super::oauth_clients::{add_details, list_of_type};
 use crate::args::without_empty;
 use crate::context::Context;
-use crate::oauth_clients::{add_details, list_of_type};
 use crate::table::Table;
 use crate::value::Value;
 

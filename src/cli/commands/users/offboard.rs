@@ -7,9 +7,9 @@ use hydrascale_api_types::creators::{
 
 use super::{UserArgs, find_id};
 use crate::client::ApiClient;
+use crate::commands::credentials::{section, table};
+use crate::commands::nodes;
 use crate::context::Context;
-use crate::credentials::{section, table};
-use crate::nodes;
 
 /// Arguments of `users offboard`.
 #[derive(Debug, Args)]

@@ -11,10 +11,11 @@ use hydrascale_api_types::preauthkeys::{
 use hydrascale_api_types::{Empty, PreAuthKeyJson};
 use hydrascale_config::parse_prometheus_duration;
 
+use super::users;
 use crate::client::ApiClient;
 use crate::context::Context;
 use crate::table::Table;
-use crate::{time, users};
+use crate::time;
 
 /// The `preauthkeys` commands.
 #[derive(Debug, Subcommand)]

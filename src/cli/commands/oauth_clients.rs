@@ -9,11 +9,11 @@ use hydrascale_api_types::v2::keys::{
 };
 use hydrascale_config::OutputForm;
 
+use super::users::find_id;
 use crate::args::without_empty;
 use crate::context::Context;
 use crate::table::Table;
 use crate::time;
-use crate::users::find_id;
 use crate::value::Value;
 
 /// Key type of OAuth clients.
@@ -172,7 +172,7 @@ async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
 }
 
 /// Returns the keys of a type, with creator and last use unless scripts expect headscale's results.
-pub(super) async fn list_of_type(
+pub(crate) async fn list_of_type(
     context: &mut Context<'_, '_>,
     key_type: &str,
 ) -> anyhow::Result<Vec<KeyJson>> {
@@ -184,7 +184,7 @@ pub(super) async fn list_of_type(
 }
 
 /// Adds the columns for creator and last use.
-pub(super) fn add_details(table: &mut Table, keys: &[KeyJson]) {
+pub(crate) fn add_details(table: &mut Table, keys: &[KeyJson]) {
     table.optional_column("Creator", keys, |key| key.creator.clone().unwrap_or_default());
     table.optional_column("Last used", keys, |key| match key.last_used {
         None if key.creator.is_some() => "never".to_owned(),

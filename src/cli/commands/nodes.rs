@@ -22,12 +22,11 @@ use hydrascale_net::clock;
 use hydrascale_types::Timestamp;
 use serde::Serialize;
 
+use super::attributes::{self, Group};
+use super::{device_approval, users};
 use crate::args::Spelling;
-use crate::attributes::{self, Group};
 use crate::context::Context;
-use crate::device_approval;
 use crate::table::Table;
-use crate::users;
 use crate::value::Value;
 
 use self::edit::Edit;
@@ -36,8 +35,8 @@ pub use self::list::ListArgs;
 pub use self::prune::PruneArgs;
 pub use self::select::NodeArgs;
 pub(crate) use self::select::{find_filter, find_id, with_node_id};
-pub use crate::attributes::{AttributeArgs, AttributesCommand};
-pub use crate::device_approval::ApprovalCommand;
+pub use super::attributes::{AttributeArgs, AttributesCommand};
+pub use super::device_approval::ApprovalCommand;
 
 /// The `nodes` commands.
 #[derive(Debug, Subcommand)]

@@ -14,10 +14,11 @@ use hydrascale_api_types::access::{
 use hydrascale_config::parse_prometheus_duration;
 
 pub use self::groups::{GroupsCommand, SetArgs};
+use super::users;
 use crate::client::ApiClient;
 use crate::context::Context;
 use crate::table::Table;
-use crate::{time, users};
+use crate::time;
 
 /// Time between two requests for the decision.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

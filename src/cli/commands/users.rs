@@ -279,7 +279,7 @@ async fn destroy(args: UserArgs, context: &mut Context<'_, '_>) -> anyhow::Resul
 
 /// Finds the one user with an id, a name or else an email address. If both an id and a name are
 /// given, the user must have both.
-pub(super) async fn find(
+pub(crate) async fn find(
     api: &ApiClient,
     id: Option<u64>,
     name: Option<&str>,
@@ -311,7 +311,7 @@ pub(super) async fn find(
 }
 
 /// Finds the user with this name, email address or id. A number is always an id.
-pub(super) async fn find_any(api: &ApiClient, text: &str) -> anyhow::Result<UserJson> {
+pub(crate) async fn find_any(api: &ApiClient, text: &str) -> anyhow::Result<UserJson> {
     match text.parse() {
         Ok(id) => find(api, Some(id), None).await,
         Err(_) => find(api, None, Some(text)).await,
@@ -319,7 +319,7 @@ pub(super) async fn find_any(api: &ApiClient, text: &str) -> anyhow::Result<User
 }
 
 /// Returns the id of a user that is specified by id or by name: scripts pass either.
-pub(super) async fn find_id(api: &ApiClient, text: &str) -> anyhow::Result<u64> {
+pub(crate) async fn find_id(api: &ApiClient, text: &str) -> anyhow::Result<u64> {
     if let Ok(id) = text.parse() {
         return Ok(id);
     }
