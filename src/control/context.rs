@@ -15,13 +15,13 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::limits;
-use super::lock_limits::LockLimiter;
 use super::login_watch::LoginWatch;
 use super::metrics::{ControlMetrics, Limit};
 use super::options::ControlOptions;
-use super::pacer::{Pacer, names_protocol};
-use super::rate_limits::{LoginLimiter, NodeLimiter, SourceLimiter};
-use super::read_rounds::ReadRounds;
+use crate::limits::pacer::{Pacer, names_protocol};
+use crate::limits::rate_limits::{LoginLimiter, NodeLimiter, SourceLimiter};
+use crate::limits::read_rounds::ReadRounds;
+use crate::lock::limits::LockLimiter;
 
 /// Shared context of all client requests to one tailnet. Cloning is cheap.
 #[derive(Clone)]

@@ -18,7 +18,7 @@ use super::context::Control;
 use super::limits::HANDSHAKE_TIMEOUT;
 use super::listener::{Transport, accept, serve_connection};
 use super::metrics::Limit;
-use super::request_limit::limit_requests;
+use crate::limits::request_limit::limit_requests;
 
 /// Accepts connections until the replica drains. `transport` is the transport of the client port.
 pub async fn serve_grpc(

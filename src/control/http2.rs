@@ -4,6 +4,9 @@
 //! The task drives the connection and all its requests, so that a lost connection ends them at
 //! once: a map stream, a waiting login, an outdated report.
 
+pub(crate) mod keep_alive;
+pub(crate) mod wakeups;
+
 use std::future::poll_fn;
 use std::sync::Arc;
 
@@ -18,6 +21,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::Instrument;
 
+use self::wakeups::Wakeups;
 use super::context::Control;
 use super::identity::{device_attributes, token, web_client};
 use super::limits::{
@@ -28,8 +32,7 @@ use super::lock::{self, LockRoute};
 use super::metrics::{Handshake, Limit, SessionEnd};
 use super::reply::Reply;
 use super::session::{Peer, Session};
-use super::wakeups::Wakeups;
-use super::{c2n, diagnostics, https, keep_alive, map, old_clients, register, ssh};
+use super::{c2n, diagnostics, https, map, old_clients, register, ssh};
 use crate::noise::NoiseStream;
 
 /// Oldest capability version that is served, as in headscale: Tailscale 1.80.

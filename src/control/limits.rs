@@ -2,6 +2,12 @@
 //! `hydrascale_client_limit_hits_total{limit}`. The limits on connections depend on the host
 //! (`server/listeners/capacity.rs`).
 
+pub(crate) mod overload;
+pub(crate) mod pacer;
+pub(crate) mod rate_limits;
+pub(crate) mod read_rounds;
+pub(crate) mod request_limit;
+
 use std::time::Duration;
 
 use hydrascale_state::MAX_HOSTINFO_BYTES;

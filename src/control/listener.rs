@@ -28,7 +28,7 @@ use super::limits::{
     UNSENT_BYTES_MAX,
 };
 use super::metrics::Limit;
-use super::request_limit::limit_requests;
+use crate::limits::request_limit::limit_requests;
 
 /// Pause after a failed accept, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);

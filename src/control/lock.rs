@@ -6,6 +6,7 @@
 
 mod call;
 mod init;
+pub(crate) mod limits;
 mod signatures;
 mod sync;
 

@@ -29,15 +29,15 @@ use tokio_util::sync::CancellationToken;
 use tracing::Span;
 
 use super::context::{Control, ControlLease};
-use super::keep_alive::{PingTimes, Progress};
 use super::limits::{
     ANONYMOUS_BODY_BYTES_MAX, ANONYMOUS_LARGE_BODY_BYTES, BODIES_PER_SESSION_MAX, BODY_BYTES_MAX,
     BODY_TIMEOUT, LARGE_BODIES_MAX, LARGE_BODY_BYTES, LOGIN_RECHECK, STALE_SERVICE_MAX,
     UNKNOWN_NODE_GRACE,
 };
 use super::metrics::Limit;
-use super::rate_limits::LoginLimiter;
 use super::reply::{Reply, shortened};
+use crate::http2::keep_alive::{PingTimes, Progress};
+use crate::limits::rate_limits::LoginLimiter;
 
 /// Number of refused requests of one session that are logged at info level. Clients repeat a
 /// refused request as long as their session lasts.

@@ -18,10 +18,11 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
 use super::context::Control;
+use super::http2;
 use super::limits::{HANDSHAKE_TIMEOUT, OVERLOAD_RETRY_SECONDS, QUEUE_DELAY_MAX};
 use super::metrics::{Handshake, Limit};
 use super::session::Peer;
-use super::{http2, overload};
+use crate::limits::overload;
 use crate::noise;
 use crate::noise::upgrade::PROTOCOL;
 use crate::noise::{Accepted, Initiation, NoiseStream, UpgradeRequest};

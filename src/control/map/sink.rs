@@ -9,9 +9,9 @@ use h2::SendStream;
 use hydrascale_maps::map_stream::{FrameSink, SinkError};
 use tokio::time::{Instant, timeout};
 
-use crate::keep_alive::{PingTimes, Progress};
+use crate::http2::keep_alive::{PingTimes, Progress};
 use crate::limits::STALL_TIMEOUT;
-use crate::pacer::Pacer;
+use crate::limits::pacer::Pacer;
 
 /// Part of the client's window that is reserved for the next small frames, in bytes. Each
 /// reservation wakes the task once more.

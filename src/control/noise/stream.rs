@@ -17,7 +17,7 @@ use super::early::{self, build_early_payload};
 use super::handshake::Accepted;
 use super::record::{PLAINTEXT_LEN_MAX, RECORD_LEN_MAX, RecordDecoder, RecordEncoder, RecordError};
 use super::slices::Slices;
-use crate::wakeups::ReadWakeups;
+use crate::http2::wakeups::ReadWakeups;
 
 /// Maximum number of bytes per read from the connection. The buffer is on the stack of the read,
 /// not in the stream.

@@ -11,7 +11,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use futures::task::AtomicWaker;
 
 /// Forwards the wake-ups of a connection to its task, except those just before a poll.
-pub(super) struct Wakeups {
+pub(crate) struct Wakeups {
     shared: Arc<Shared>,
     waker: Waker,
 }
@@ -23,19 +23,19 @@ struct Shared {
 }
 
 impl Wakeups {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let shared = Arc::<Shared>::default();
         let waker = Waker::from(Arc::clone(&shared));
         Self { shared, waker }
     }
 
     /// Drops wake-ups until the next [`Self::poll`], which must follow before the task waits.
-    pub(super) fn suppress(&self) {
+    pub(crate) fn suppress(&self) {
         self.shared.suppressed.store(true, Ordering::SeqCst);
     }
 
     /// Polls the connection. Wake-ups from now on reach the task of `cx`.
-    pub(super) fn poll<T>(&self, cx: &Context<'_>, poll: impl FnOnce(&mut Context<'_>) -> T) -> T {
+    pub(crate) fn poll<T>(&self, cx: &Context<'_>, poll: impl FnOnce(&mut Context<'_>) -> T) -> T {
         self.shared.task.register(cx.waker());
         // Also a read, so that the poll sees what a dropped wake-up has announced.
         self.shared.suppressed.swap(false, Ordering::SeqCst);
@@ -58,7 +58,7 @@ impl Wake for Shared {
 
 /// Polls a reader that has had no data only after it has announced some.
 #[derive(Debug)]
-pub(super) struct ReadWakeups {
+pub(crate) struct ReadWakeups {
     shared: Arc<Announced>,
     waker: Waker,
 }
@@ -71,14 +71,14 @@ struct Announced {
 }
 
 impl ReadWakeups {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let shared = Arc::<Announced>::default();
         let waker = Waker::from(Arc::clone(&shared));
         Self { shared, waker }
     }
 
     /// Polls the reader if it can be ready. All of its polls must use this function.
-    pub(super) fn poll<T>(
+    pub(crate) fn poll<T>(
         &self,
         cx: &Context<'_>,
         poll: impl FnOnce(&mut Context<'_>) -> Poll<T>,

@@ -14,15 +14,15 @@ const PERIOD: Duration = Duration::from_millis(25);
 const IMMEDIATE_READS_MAX: u32 = 2;
 
 /// End of the current period, and the number of reads in it.
-pub(super) struct ReadRounds(Mutex<(Instant, u32)>);
+pub(crate) struct ReadRounds(Mutex<(Instant, u32)>);
 
 impl ReadRounds {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self(Mutex::new((Instant::now(), 0)))
     }
 
     /// Waits until a read may start.
-    pub(super) async fn wait(&self) {
+    pub(crate) async fn wait(&self) {
         if let Some(start) = self.delayed_start(Instant::now()) {
             sleep_until(start).await;
         }

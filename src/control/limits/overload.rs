@@ -9,13 +9,13 @@ use hydrascale_runtime::timers::next_tick;
 use hydrascale_types::FindingCode;
 use tokio::time::Instant;
 
-use super::context::Control;
-use super::limits::{OVERLOAD_RETRY_SECONDS, QUEUE_DELAY_MAX};
-use super::metrics::Limit;
-use super::reply::Reply;
+use super::{OVERLOAD_RETRY_SECONDS, QUEUE_DELAY_MAX};
+use crate::context::Control;
+use crate::metrics::Limit;
+use crate::reply::Reply;
 
 /// Text of a refusal.
-pub(super) const REFUSAL: &str = "this replica is overloaded with new clients; try again later";
+pub(crate) const REFUSAL: &str = "this replica is overloaded with new clients; try again later";
 /// Subject of the alarm, before the id of the replica.
 const ALARM: &str = "overload of replica ";
 const ALARM_TEXT: &str = "it has refused new clients in the last minute, and they try again";
@@ -45,7 +45,7 @@ impl Control {
     ///
     /// # Errors
     /// Returns the response to send instead: 429, because a 503 would also end the session.
-    pub(super) fn admit_map(&self) -> Result<(), Reply> {
+    pub(crate) fn admit_map(&self) -> Result<(), Reply> {
         match self.streams().queue_delay() <= QUEUE_DELAY_MAX {
             true => Ok(()),
             false => Err(self.refuse(StatusCode::TOO_MANY_REQUESTS)),
@@ -57,7 +57,7 @@ impl Control {
     /// # Errors
     /// Returns the response to send instead: 503, because client 1.102 reports a 429 to its user as
     /// an error.
-    pub(super) fn admit_registration(&self) -> Result<(), Reply> {
+    pub(crate) fn admit_registration(&self) -> Result<(), Reply> {
         let has_room = self.cluster().has_room_for_registrations();
         match has_room && self.streams().queue_delay() <= QUEUE_DELAY_MAX {
             true => Ok(()),

@@ -10,15 +10,15 @@ use hydrascale_net::blocking::spawn_blocking;
 use hydrascale_types::NodeId;
 use tokio::sync::Semaphore;
 
-use super::limits::{LOCK_COMPUTATIONS_MAX, LOCK_REQUESTS_PER_MINUTE, LOCK_SECRETS_PER_MINUTE};
-use super::metrics::{ControlMetrics, Limit};
-use super::reply::Reply;
+use crate::limits::{LOCK_COMPUTATIONS_MAX, LOCK_REQUESTS_PER_MINUTE, LOCK_SECRETS_PER_MINUTE};
+use crate::metrics::{ControlMetrics, Limit};
+use crate::reply::Reply;
 
 /// Number of tracked nodes above which the nodes without recent requests are forgotten.
 const TRACKED_NODES: usize = 16_384;
 
 /// Rate limiters per node, and the slots for cryptography.
-pub(super) struct LockLimiter {
+pub(crate) struct LockLimiter {
     requests: DefaultKeyedRateLimiter<NodeId>,
     secrets: DefaultKeyedRateLimiter<NodeId>,
     computations: Arc<Semaphore>,
@@ -26,7 +26,7 @@ pub(super) struct LockLimiter {
 }
 
 impl LockLimiter {
-    pub(super) fn new(metrics: ControlMetrics) -> Self {
+    pub(crate) fn new(metrics: ControlMetrics) -> Self {
         let per_minute = |rate| {
             let rate = NonZeroU32::new(rate).expect("the rate is not zero");
             RateLimiter::keyed(Quota::per_minute(rate))
@@ -40,17 +40,17 @@ impl LockLimiter {
     }
 
     /// Takes one request from the limit of a node; the error is the response to send instead.
-    pub(super) fn take_request(&self, node: NodeId) -> Result<(), Reply> {
+    pub(crate) fn take_request(&self, node: NodeId) -> Result<(), Reply> {
         self.take(&self.requests, node, Limit::LockRequests)
     }
 
     /// Takes one check of a disablement secret from the limit of a node.
-    pub(super) fn take_secret(&self, node: NodeId) -> Result<(), Reply> {
+    pub(crate) fn take_secret(&self, node: NodeId) -> Result<(), Reply> {
         self.take(&self.secrets, node, Limit::LockSecrets)
     }
 
     /// Runs `work` on a blocking thread. It keeps its slot if the client cancels the request.
-    pub(super) async fn compute<T: Send + 'static>(
+    pub(crate) async fn compute<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, Reply> + Send + 'static,
     ) -> Result<T, Reply> {

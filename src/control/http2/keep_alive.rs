@@ -17,11 +17,11 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Counter of the pieces of large frames that the connection has accepted. Clones share the counter.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Progress(Arc<AtomicU64>);
+pub(crate) struct Progress(Arc<AtomicU64>);
 
 impl Progress {
     /// Counts another piece.
-    pub(super) fn note(&self) {
+    pub(crate) fn note(&self) {
         self.0.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -32,20 +32,20 @@ impl Progress {
 
 /// Times at which a session is pinged.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct PingTimes {
+pub(crate) struct PingTimes {
     first: Instant,
 }
 
 impl PingTimes {
     /// Starts after a random part of the interval, so that clients that connected together are
     /// pinged at different times.
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let first = coarse_deadline(INTERVAL.mul_f64(rand::random()));
         Self { first }
     }
 
     /// Returns the time of the last ping up to `latest`, but at least the time of the first one.
-    pub(super) fn last_until(self, latest: Instant) -> Instant {
+    pub(crate) fn last_until(self, latest: Instant) -> Instant {
         let seconds = latest.saturating_duration_since(self.first).as_secs();
         self.first + Duration::from_secs(seconds - seconds % INTERVAL.as_secs())
     }
@@ -53,7 +53,7 @@ impl PingTimes {
 
 /// Resolves when the client does not answer a ping, unless a large frame is in transmission: on a
 /// slow link the ping arrives long after it was sent.
-pub(super) async fn wait_for_ping_timeout(
+pub(crate) async fn wait_for_ping_timeout(
     pings: Option<PingPong>,
     times: PingTimes,
     progress: Progress,

@@ -12,14 +12,14 @@ use hydrascale_net::acceptor::Connection;
 use hydrascale_net::client_address::ClientAddress;
 use hydrascale_net::retry_after::retry_after;
 
-use super::context::Control;
+use crate::context::Control;
 
 /// Time after which a refused source can send a request again, even under overload.
 const RETRY_AFTER: Duration = Duration::from_secs(3);
 
 /// Makes `router` count each request towards the budget of its connection, and adds the extension
 /// [`ClientAddress`]. The requests must have the extension [`Connection`].
-pub(super) fn limit_requests(router: Router, control: &Control) -> Router {
+pub(crate) fn limit_requests(router: Router, control: &Control) -> Router {
     router.layer(from_fn_with_state(control.clone(), charge))
 }
 

@@ -8,30 +8,30 @@ use governor::{DefaultDirectRateLimiter, DefaultKeyedRateLimiter, Quota, RateLim
 use hydrascale_budget::Source;
 use hydrascale_types::NodeId;
 
-use super::limits::{
+use super::{
     IDENTITY_REQUESTS_BURST, IDENTITY_REQUESTS_PER_SECOND, LOGIN_SOURCES_MAX, LOGINS_BURST,
     LOGINS_PER_SECOND, NODE_CHANGES_BURST, NODE_CHANGES_PER_SECOND, REFUSED_CLIENT_INTERVAL,
     REFUSED_CLIENTS_BURST, SOURCE_LOGINS_BURST, SOURCE_LOGINS_PER_SECOND, SSH_REQUESTS_BURST,
     SSH_REQUESTS_PER_SECOND, UNKNOWN_SOURCE_LOGIN_INTERVAL, UNKNOWN_SOURCE_LOGINS_BURST,
 };
-use super::metrics::{ControlMetrics, Limit};
+use crate::metrics::{ControlMetrics, Limit};
 
 /// Rate limiter for the logins of all clients of this replica, or for the requests of one session
 /// about SSH logins.
 #[derive(Debug)]
-pub(super) struct LoginLimiter {
+pub(crate) struct LoginLimiter {
     limiter: DefaultDirectRateLimiter,
 }
 
 impl LoginLimiter {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         const RATE: NonZeroU32 = NonZeroU32::new(LOGINS_PER_SECOND).expect("the rate is not zero");
         const BURST: NonZeroU32 = NonZeroU32::new(LOGINS_BURST).expect("the burst is not zero");
         Self::with(RATE, BURST)
     }
 
     /// Creates the limiter for the requests of one session about SSH logins.
-    pub(super) fn of_session() -> Self {
+    pub(crate) fn of_session() -> Self {
         const RATE: NonZeroU32 =
             NonZeroU32::new(SSH_REQUESTS_PER_SECOND).expect("the rate is not zero");
         const BURST: NonZeroU32 =
@@ -40,7 +40,7 @@ impl LoginLimiter {
     }
 
     /// Creates the limiter for entries in the list of clients that are too old.
-    pub(super) fn of_refused_clients() -> Self {
+    pub(crate) fn of_refused_clients() -> Self {
         const BURST: NonZeroU32 =
             NonZeroU32::new(REFUSED_CLIENTS_BURST).expect("the burst is not zero");
         let quota = Quota::with_period(REFUSED_CLIENT_INTERVAL).expect("the interval is not zero");
@@ -52,7 +52,7 @@ impl LoginLimiter {
     }
 
     /// Takes one login; returns the seconds until one is available as the error.
-    pub(super) fn check(&self) -> Result<(), u32> {
+    pub(crate) fn check(&self) -> Result<(), u32> {
         self.limiter.check().map_err(|not_until| {
             let wait = not_until.wait_time_from(DefaultClock::default().now());
             u32::try_from(wait.as_secs().saturating_add(1)).unwrap_or(u32::MAX)
@@ -62,11 +62,11 @@ impl LoginLimiter {
 
 /// Rate limiter for one kind of requests of each node. A node can open many sessions.
 #[derive(Debug)]
-pub(super) struct NodeLimiter(DefaultKeyedRateLimiter<NodeId>);
+pub(crate) struct NodeLimiter(DefaultKeyedRateLimiter<NodeId>);
 
 impl NodeLimiter {
     /// Creates the limiter for the requests of nodes about their identity.
-    pub(super) fn of_identity() -> Self {
+    pub(crate) fn of_identity() -> Self {
         const RATE: NonZeroU32 =
             NonZeroU32::new(IDENTITY_REQUESTS_PER_SECOND).expect("the rate is not zero");
         const BURST: NonZeroU32 =
@@ -75,7 +75,7 @@ impl NodeLimiter {
     }
 
     /// Creates the limiter for changes of the descriptions that nodes report.
-    pub(super) fn of_changes() -> Self {
+    pub(crate) fn of_changes() -> Self {
         const RATE: NonZeroU32 =
             NonZeroU32::new(NODE_CHANGES_PER_SECOND).expect("the rate is not zero");
         const BURST: NonZeroU32 =
@@ -88,7 +88,7 @@ impl NodeLimiter {
     }
 
     /// Takes one request; returns the seconds until one is available as the error.
-    pub(super) fn check(&self, node: NodeId) -> Result<(), u32> {
+    pub(crate) fn check(&self, node: NodeId) -> Result<(), u32> {
         if self.0.len() >= LOGIN_SOURCES_MAX {
             self.0.retain_recent();
         }
@@ -99,14 +99,14 @@ impl NodeLimiter {
 /// Rate limiter for the interactive logins of each source, so that one source cannot use up the
 /// limit of the replica.
 #[derive(Debug)]
-pub(super) struct SourceLimiter {
+pub(crate) struct SourceLimiter {
     limiter: DefaultKeyedRateLimiter<Source>,
     metrics: ControlMetrics,
 }
 
 impl SourceLimiter {
     /// Creates the limiter for sources that are not preferred.
-    pub(super) fn of_unknown_sources(metrics: ControlMetrics) -> Self {
+    pub(crate) fn of_unknown_sources(metrics: ControlMetrics) -> Self {
         const BURST: NonZeroU32 =
             NonZeroU32::new(UNKNOWN_SOURCE_LOGINS_BURST).expect("the burst is not zero");
         let quota =
@@ -115,7 +115,7 @@ impl SourceLimiter {
     }
 
     /// Creates the limiter for preferred sources.
-    pub(super) fn new(metrics: ControlMetrics) -> Self {
+    pub(crate) fn new(metrics: ControlMetrics) -> Self {
         const RATE: NonZeroU32 =
             NonZeroU32::new(SOURCE_LOGINS_PER_SECOND).expect("the rate is not zero");
         const BURST: NonZeroU32 =
@@ -125,7 +125,7 @@ impl SourceLimiter {
 
     /// Takes one login if the source is known; returns the seconds until one is available as the
     /// error.
-    pub(super) fn check(&self, source: Option<Source>) -> Result<(), u32> {
+    pub(crate) fn check(&self, source: Option<Source>) -> Result<(), u32> {
         let Some(source) = source.filter(|_| self.has_capacity()) else {
             return Ok(());
         };

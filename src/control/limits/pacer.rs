@@ -13,7 +13,7 @@ use tokio_rustls::rustls::server::Acceptor;
 /// Queue from which one task per processor continues in each round of the runtime. No task
 /// keeps its place while it waits for its client, so slow clients delay no others.
 #[derive(Debug)]
-pub(super) struct Pacer(Queue);
+pub(crate) struct Pacer(Queue);
 
 impl Default for Pacer {
     fn default() -> Self {
@@ -23,13 +23,13 @@ impl Default for Pacer {
 
 impl Pacer {
     /// Waits for the earlier tasks of this queue, and for the other tasks that are ready to run.
-    pub(super) async fn wait(&self) {
+    pub(crate) async fn wait(&self) {
         let _turn = self.0.acquire().await;
         yield_now().await;
     }
 
     /// Returns the waiting time of the oldest task.
-    pub(super) fn delay(&self) -> Duration {
+    pub(crate) fn delay(&self) -> Duration {
         self.0.delay()
     }
 }
@@ -37,7 +37,7 @@ impl Pacer {
 /// Returns true if the bytes are a ClientHello with an application protocol (RFC 7301). Browsers and
 /// API clients name one. Tailscale clients name none when they open a session
 /// (`control/controlhttp`).
-pub(super) fn names_protocol(mut first_bytes: &[u8]) -> bool {
+pub(crate) fn names_protocol(mut first_bytes: &[u8]) -> bool {
     let mut acceptor = Acceptor::default();
     let accepted = acceptor.read_tls(&mut first_bytes).map(|_| acceptor.accept());
     matches!(accepted, Ok(Ok(Some(handshake))) if handshake.client_hello().alpn().is_some())
