@@ -1,5 +1,7 @@
 //! Additional DNS records.
 
+pub mod profiles;
+
 use hydrascale_state::rights::Area::Dns;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

@@ -1,5 +1,8 @@
 //! Declaration of an endpoint.
 
+pub(crate) mod call;
+pub(crate) mod permission;
+
 use std::any::TypeId;
 use std::fmt::Display;
 use std::marker::PhantomData;

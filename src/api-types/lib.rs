@@ -10,16 +10,11 @@
 
 pub mod access;
 pub mod apikeys;
-pub mod attributes;
 pub mod audit;
-pub mod c2n;
-mod call;
 pub mod certificate;
 pub mod cluster;
 pub mod creators;
-pub mod device_approval;
 pub mod dns;
-pub mod dns_profiles;
 mod endpoint;
 pub mod health;
 pub mod hujson_format;
@@ -32,7 +27,6 @@ pub mod migration;
 pub mod nodes;
 pub mod oidc;
 pub mod parameter;
-mod permission;
 pub mod policy;
 pub mod preauthkeys;
 pub mod reservations;
@@ -43,7 +37,8 @@ pub mod tailnets;
 pub mod users;
 pub mod v2;
 
-pub use self::call::Call;
+pub use self::endpoint::call::Call;
+pub use self::endpoint::permission::Permission;
 pub use self::endpoint::{
     BodySchema, Endpoint, File, Method, NoBody, Operation, Route, Sentence, V1, V2,
 };
@@ -51,4 +46,3 @@ pub use self::id::IdText;
 pub use self::json::{
     ApiKeyJson, Empty, NodeJson, NodeView, PreAuthKeyJson, ROLES, UserJson, Warnings, role_name,
 };
-pub use self::permission::Permission;

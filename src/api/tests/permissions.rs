@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hydrascale_api_types::dns_profiles::GET_NODE_DNS;
+use hydrascale_api_types::dns::profiles::GET_NODE_DNS;
 use hydrascale_proto::state::v1::CreateApiKey;
 use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::secret::{SecretKind, SecretText};

@@ -1,7 +1,7 @@
 //! Routes `/node/{id}/posture` (posture attributes) and `/node/{id}/attributes` (entries of the
 //! node's `CapMap`). POST changes the attributes that it names; null deletes one.
 
-use hydrascale_api_types::attributes::{self as endpoints, ListResponse, SetRequest};
+use hydrascale_api_types::nodes::attributes::{self as endpoints, ListResponse, SetRequest};
 use hydrascale_api_types::{NoBody, Warnings};
 use hydrascale_policy::{
     attribute_risk, attribute_updates, attribute_warning, built_in_attributes,

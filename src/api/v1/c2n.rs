@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hydrascale_api_types::NoBody;
-use hydrascale_api_types::c2n::{self as endpoints, ClientAnswer, LogRequest};
+use hydrascale_api_types::nodes::c2n::{self as endpoints, ClientAnswer, LogRequest};
 use hydrascale_maps::c2n::{AskError, ECHO, split_answer};
 use hydrascale_state::{Node, State};
 use serde_json::Value;

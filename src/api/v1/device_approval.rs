@@ -1,7 +1,7 @@
 //! Routes of device approval.
 
-use hydrascale_api_types::device_approval::{self as endpoints, Setting};
 use hydrascale_api_types::nodes::NodeResponse;
+use hydrascale_api_types::nodes::device_approval::{self as endpoints, Setting};
 use hydrascale_api_types::{NoBody, NodeView};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{ApproveNode, SetDeviceApproval};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use hydrascale_api_types::attributes::{
+use hydrascale_api_types::nodes::attributes::{
     GET_NODE_ATTRIBUTES, GET_NODE_POSTURE, ListResponse, SET_NODE_ATTRIBUTES, SET_NODE_POSTURE,
     SetRequest,
 };

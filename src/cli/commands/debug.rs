@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
-use hydrascale_api_types::c2n::{
+use hydrascale_api_types::logins::{DEBUG_CREATE_NODE, DebugNodeRequest};
+use hydrascale_api_types::nodes::c2n::{
     GET_NODE_PREFS, LogRequest, NODE_SOCKSTATS, PING_NODE, SET_NODE_LOG,
 };
-use hydrascale_api_types::logins::{DEBUG_CREATE_NODE, DebugNodeRequest};
 use hydrascale_config::parse_go_duration;
 
 use crate::context::Context;

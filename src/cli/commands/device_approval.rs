@@ -1,7 +1,9 @@
 //! The `nodes approval` commands.
 
 use clap::Subcommand;
-use hydrascale_api_types::device_approval::{GET_DEVICE_APPROVAL, SET_DEVICE_APPROVAL, Setting};
+use hydrascale_api_types::nodes::device_approval::{
+    GET_DEVICE_APPROVAL, SET_DEVICE_APPROVAL, Setting,
+};
 
 use crate::context::Context;
 

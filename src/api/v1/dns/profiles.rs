@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hydrascale_api_types::dns_profiles::{
+use hydrascale_api_types::dns::profiles::{
     self as endpoints, DEFAULT_PRIORITY, NodeDns, ProfileJson, ProfileRequest, ProfileResponse,
     ProfilesResponse,
 };

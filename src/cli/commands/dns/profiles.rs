@@ -1,7 +1,7 @@
 //! The `dns profiles` commands.
 
 use clap::{Args, Subcommand};
-use hydrascale_api_types::dns_profiles::{
+use hydrascale_api_types::dns::profiles::{
     DEFAULT_PRIORITY, DELETE_DNS_PROFILE, LIST_DNS_PROFILES, ProfileJson, ProfileRequest,
     SET_DNS_PROFILE,
 };

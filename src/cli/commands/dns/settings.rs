@@ -2,7 +2,7 @@
 
 use anyhow::ensure;
 use clap::{Args, Subcommand};
-use hydrascale_api_types::dns_profiles::GET_NODE_DNS;
+use hydrascale_api_types::dns::profiles::GET_NODE_DNS;
 use hydrascale_api_types::v2::OWN_TAILNET;
 use hydrascale_api_types::v2::dns::{
     Configuration, ConfigurationResponse, GET_CONFIGURATION, GlobalRequest, MagicDns, Preferences,

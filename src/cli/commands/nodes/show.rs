@@ -1,8 +1,8 @@
 //! The `nodes show` command: all that is known about one node.
 
-use hydrascale_api_types::attributes::{AttributeJson, GET_NODE_POSTURE};
 use hydrascale_api_types::creators::{EntityJson, GET_LINEAGE};
 use hydrascale_api_types::inventory::{GET_NODE_CONNECTION, NodeConnection};
+use hydrascale_api_types::nodes::attributes::{AttributeJson, GET_NODE_POSTURE};
 use hydrascale_api_types::v2::devices::{Connectivity, DeviceJson, GET_DEVICE};
 use hydrascale_api_types::{Call, NoBody, NodeJson};
 use hydrascale_config::OutputForm;
