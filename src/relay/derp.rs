@@ -11,7 +11,6 @@
 //! implement the transport between relays, the DERP map and STUN ([`crate::stun`]).
 
 mod admission;
-mod batch;
 mod bootstrap;
 mod client;
 mod client_io;
@@ -32,8 +31,6 @@ mod key;
 mod limits;
 mod listener;
 mod mesh;
-mod mesh_receiver;
-mod mesh_sender;
 mod metrics;
 mod queue;
 mod relay;
@@ -45,7 +42,6 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 mod tls;
-mod watchers;
 mod websocket;
 
 pub use self::admission::{Admission, DenyReason, OpenAdmission, Verdict};
@@ -56,7 +52,7 @@ pub(crate) use self::http::PROBE_HEADER;
 pub use self::key::{RelayKeyError, RelayPrivateKey};
 pub use self::listener::RelayListener;
 pub use self::mesh::Hub;
-pub use self::mesh_receiver::MeshReceiver;
+pub use self::mesh::receiver::MeshReceiver;
 pub(crate) use self::metrics::CounterSet;
 pub use self::metrics::{RelayMetrics, Traffic};
 pub use self::relay::RelayConfig;

@@ -5,6 +5,7 @@
 //! at the cost of a lock, a second stack and wake-ups between threads. Each yields after a bounded
 //! amount of work.
 
+pub(crate) mod batch;
 mod buffered;
 mod reader;
 mod routes;

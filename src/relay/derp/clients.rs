@@ -6,6 +6,8 @@
 //! one that wrote last is active and gets the packets. Closing the others would make both cloned
 //! hosts reconnect in an endless loop.
 
+pub(crate) mod watchers;
+
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
@@ -16,13 +18,13 @@ use hydrascale_types::{NodeKey, TailnetId};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use self::watchers::Watchers;
 use super::client::Client;
 use super::close_reason::CloseReason;
 use super::frame::{PacketKind, PeerGone, PeerGoneReason};
 use super::limits::{CONNECTIONS_PER_KEY_MAX, REGISTRY_SHARDS};
 use super::mesh::{Link, Mesh, OutgoingPacket};
 use super::metrics::RelayMetrics;
-use super::watchers::Watchers;
 
 /// Registry of client connections. No two shards are locked at once, and no lock is held over an
 /// await.

@@ -13,14 +13,14 @@ use hydrascale_types::{NodeKey, ReplicaId, TailnetId};
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, watch};
 
+use super::client_port;
 use super::close_reason::CloseReason;
 use super::health::RelayHealth;
-use super::mesh::Hub;
-use super::mesh_receiver::MeshReceiver;
+use super::mesh::receiver::MeshReceiver;
+use super::mesh::{Hub, sender};
 use super::metrics::RelayMetrics;
 use super::relay::Relay;
 use super::tls::TlsError;
-use super::{client_port, mesh_sender};
 use crate::Identity;
 
 /// Handle of a relay. Cheap to clone; does not keep the relay running.
@@ -107,7 +107,7 @@ impl RelayHandle {
     /// long and must be passed to [`Self::mesh_receiver`] of the other relay. The stream ends by
     /// itself only when its backlog is too long; a new one starts from the beginning.
     pub fn mesh_stream(&self, to: ReplicaId) -> impl Stream<Item = Bytes> + Send + use<> {
-        mesh_sender::batches(Arc::clone(&self.0.clients), to)
+        sender::batches(Arc::clone(&self.0.clients), to)
     }
 
     /// Returns the receiver of the stream that the relay of replica `from` produced for this one.

@@ -11,7 +11,9 @@
 //! relay delivers received packets to its own connections. Only the [`Hub`] forwards them again.
 
 mod link;
+pub(crate) mod receiver;
 mod remote_clients;
+pub(crate) mod sender;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

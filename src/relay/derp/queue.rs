@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::batch::Batch;
+use super::client_io::batch::Batch;
 use super::close_reason::CloseReason;
 use super::frame::{PING_DATA_BYTES, PacketKind, PeerGone, RecvPacket};
 use super::limits::{

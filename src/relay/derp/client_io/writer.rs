@@ -8,7 +8,7 @@ use hydrascale_net::write_progress::WriteProgress;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::time::{Duration, Instant, Sleep, sleep, timeout};
 
-use crate::derp::batch::Batch;
+use super::batch::Batch;
 use crate::derp::client::Client;
 use crate::derp::close_reason::CloseReason;
 use crate::derp::frame::Restarting;

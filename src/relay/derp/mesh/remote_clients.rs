@@ -8,7 +8,7 @@ use hydrascale_types::{NodeKey, ReplicaId};
 use parking_lot::{Mutex, RwLock};
 
 use crate::derp::client::Client;
-use crate::derp::watchers::Watchers;
+use crate::derp::clients::watchers::Watchers;
 
 /// Clients of the other relays.
 #[derive(Debug, Default)]

@@ -8,12 +8,12 @@ use hydrascale_types::{NodeKey, ReplicaId, TailnetId};
 use prost::Message;
 use tokio::time::Instant;
 
-use super::clients::Clients;
-use super::frame::RecvPacket;
-use super::limits::MESH_CLIENTS_MAX;
-use super::mesh::{Recorded, StreamId};
-use super::metrics::DropReason;
-use super::queue::Packet;
+use super::{Recorded, StreamId};
+use crate::derp::clients::Clients;
+use crate::derp::frame::RecvPacket;
+use crate::derp::limits::MESH_CLIENTS_MAX;
+use crate::derp::metrics::DropReason;
+use crate::derp::queue::Packet;
 
 /// Receiving end of a stream from another relay. Dropping it removes the presences that the stream
 /// announced.

@@ -6,12 +6,12 @@ use std::time::Duration;
 use bytes::{Buf, Bytes};
 use smallvec::SmallVec;
 
-use super::close_reason::CloseReason;
-use super::frame::{
+use crate::derp::close_reason::CloseReason;
+use crate::derp::frame::{
     KEEP_ALIVE, PING, PING_DATA_BYTES, PacketKind, PeerGone, Pong, RecvPacket, Restarting,
 };
-use super::limits::{FRAMES_PER_TURN, SLICES_PER_WRITE};
-use super::metrics::{DropReason, RelayMetrics};
+use crate::derp::limits::{FRAMES_PER_TURN, SLICES_PER_WRITE};
+use crate::derp::metrics::{DropReason, RelayMetrics};
 
 /// Slices stored without allocation; the frames of one turn of a reader. Idle connections pay for
 /// these.

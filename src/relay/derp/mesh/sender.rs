@@ -9,8 +9,8 @@ use hydrascale_proto::relay::v1::{ForwardedPacket, MeshBatch, Presence};
 use hydrascale_types::{NodeKey, ReplicaId, TailnetId};
 use prost::Message;
 
-use super::clients::Clients;
-use super::mesh::{Link, OutgoingPacket};
+use super::{Link, OutgoingPacket};
+use crate::derp::clients::Clients;
 
 /// Returns the stream to the relay of replica `to`: first the presence of all clients of this
 /// relay, then changes and packets. While it exists, packets for clients of that relay are queued

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
-use super::client::{Client, ConnectionId};
+use crate::derp::client::{Client, ConnectionId};
 
 /// Connections that received a packet from a key, and therefore keep a return route to it.
 #[derive(Debug, Default)]
