@@ -4,11 +4,11 @@
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use anyhow::{Context as _, Result};
-use hydrascale_kit::address::replica_ip;
 use hydrascale_kit::http::{self, Endpoint};
+use hydrascale_kit::network::address::replica_ip;
 use hydrascale_kit::process::Process;
 use hydrascale_kit::program::Program;
-use hydrascale_kit::writes::Api;
+use hydrascale_kit::traffic::writes::Api;
 use hydrascale_kit::{Context, wait};
 use serde_json::Value;
 use tokio::process::Command;

@@ -8,8 +8,8 @@ use hydrascale_kit::cluster::{Cluster, Options};
 use hydrascale_kit::http::Endpoint;
 use hydrascale_kit::load::Figure;
 use hydrascale_kit::process::Signal;
+use hydrascale_kit::traffic::writes::{Api, Writer, Writes};
 use hydrascale_kit::wait;
-use hydrascale_kit::writes::{Api, Writer, Writes};
 use tokio::time::sleep;
 
 use crate::bench::{Bench, Side, VERSIONS, quantiles};

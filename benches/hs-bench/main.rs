@@ -40,7 +40,8 @@ use anyhow::{Result, bail};
 use clap::Parser as _;
 use futures::FutureExt as _;
 use hydrascale_kit::load::raise_open_files_limit;
-use hydrascale_kit::{Context, netns, runner};
+use hydrascale_kit::network::netns;
+use hydrascale_kit::{Context, runner};
 
 use self::arguments::{Arguments, Command};
 use self::bench::Bench;

@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use hydrascale_kit::address::{RELAY_PORT, replica_ip};
 use hydrascale_kit::cluster::Options;
 use hydrascale_kit::load::Figure;
+use hydrascale_kit::network::address::{RELAY_PORT, replica_ip};
 use hydrascale_kit::process::Process;
 use hydrascale_kit::wait;
 use serde::Deserialize;

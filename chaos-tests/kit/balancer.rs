@@ -9,15 +9,14 @@ use tokio::{
     process::Command,
 };
 
-use crate::{
-    address::{BALANCER_IP, CLIENT_PORT, REDIRECT_PORT, balancer_address, replica_ip},
-    certificate,
-    cluster::Tls,
-    process::Process,
-    program::Program,
-    runner::Context,
-    wait,
+use crate::cluster::Tls;
+use crate::network::address::{
+    BALANCER_IP, CLIENT_PORT, REDIRECT_PORT, balancer_address, replica_ip,
 };
+use crate::process::Process;
+use crate::program::Program;
+use crate::runner::Context;
+use crate::{certificate, wait};
 
 const CONFIGURATION: &str = include_str!("../../deploy/haproxy.cfg");
 /// Environment variables of the configuration that take the replicas' addresses.

@@ -7,7 +7,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 
-use crate::address::{REPLICAS_MAX, replica_ip};
+use crate::network::address::{REPLICAS_MAX, replica_ip};
 
 /// Second name of the certificate. Clients use some features only with a server in this domain.
 pub const HOSTED_NAME: &str = "scenario.tailscale.com";

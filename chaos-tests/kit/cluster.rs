@@ -31,7 +31,10 @@ pub use replica::{Replica, sum_of};
 pub use slow_sync::SlowSync;
 pub use state::{Node, check_addresses, nodes_of};
 
-use crate::{address::BALANCER_IP, certificate, program::Program, runner::Context, wait};
+use crate::network::address::BALANCER_IP;
+use crate::program::Program;
+use crate::runner::Context;
+use crate::{certificate, wait};
 use replica::READY_LIMIT;
 
 /// Name of the executable in the scenario's directory.

@@ -6,10 +6,8 @@
 
 use anyhow::Result;
 
-use crate::{
-    address::{REPLICAS_MAX, STUN_PORT, replica_ip},
-    netns::ip,
-};
+use crate::network::address::{REPLICAS_MAX, STUN_PORT, replica_ip};
+use crate::network::netns::ip;
 
 /// Pins the client of `user` to the relay of replica `home`: STUN to all others is unreachable.
 pub fn pin(user: u32, home: usize) -> Result<()> {

@@ -6,40 +6,32 @@
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "the crate prints test results")]
 
-pub mod address;
 pub mod balancer;
-pub mod blocked;
 pub mod certificate;
 pub mod clients;
 pub mod cluster;
 pub mod costs;
 pub mod derp;
 pub mod fleet;
-pub mod flood;
-pub mod flow;
 pub mod homes;
 pub mod http;
-pub mod joins;
 pub mod limit;
-pub mod links;
 pub mod load;
 pub mod log;
-pub mod netns;
+pub mod network;
 pub mod noise;
 pub mod observer;
 pub mod pebble;
 pub mod process;
 pub mod program;
-pub mod proxy;
-pub mod requests;
 pub mod rest;
 pub mod reverse_proxy;
 pub mod runner;
 pub mod ssh;
 pub mod sso;
 pub mod tailnet;
+pub mod traffic;
 pub mod wait;
 pub mod web;
-pub mod writes;
 
 pub use runner::{Context, Group, Scenario};

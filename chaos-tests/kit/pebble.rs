@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use tokio::net::TcpStream;
 use tokio::process::Command;
 
-use crate::address::{ACME_ADDRESS, CLIENT_PORT, REDIRECT_PORT};
 use crate::log::Mark;
+use crate::network::address::{ACME_ADDRESS, CLIENT_PORT, REDIRECT_PORT};
 use crate::process::{Process, Signal};
 use crate::program::Program;
 use crate::{Context, certificate, wait};

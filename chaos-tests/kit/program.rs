@@ -4,7 +4,7 @@ mod tools;
 
 use std::{env, path::PathBuf, sync::LazyLock};
 
-use crate::netns;
+use crate::network::netns;
 
 /// Environment variable for the path of the server executable under test; default is the one of
 /// this build.

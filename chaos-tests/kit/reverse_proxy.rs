@@ -5,13 +5,11 @@ use std::fs;
 use anyhow::Result;
 use tokio::process::Command;
 
-use crate::{
-    address::{BALANCER_IP, balancer_address},
-    cluster::Tls,
-    process::Process,
-    program::Program,
-    runner::Context,
-};
+use crate::cluster::Tls;
+use crate::network::address::{BALANCER_IP, balancer_address};
+use crate::process::Process;
+use crate::program::Program;
+use crate::runner::Context;
 
 const NGINX: &str = include_str!("../../deploy/nginx.conf");
 

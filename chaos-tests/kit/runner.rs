@@ -15,7 +15,9 @@ use futures::future::LocalBoxFuture;
 use tempfile::TempDir;
 
 pub use self::scenario::{Group, Scenario};
-use crate::{netns, program::client_dir, wait};
+use crate::network::netns;
+use crate::program::client_dir;
+use crate::wait;
 
 /// Exit code of a program that has no verdict, because its input is invalid or the harness failed.
 pub const HARNESS_FAILED: u8 = 4;

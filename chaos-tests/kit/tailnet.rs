@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::balancer::Balancer;
 use crate::clients::{ClientOptions, Tailscaled};
 use crate::cluster::{Cluster, Options};
-use crate::links::Links;
+use crate::network::links::Links;
 use crate::observer::Observer;
 use crate::program::{Program, is_tailscale_at_least};
 use crate::{Context, wait};

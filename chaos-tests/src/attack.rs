@@ -12,11 +12,12 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use hydrascale_kit::Context;
 use hydrascale_kit::cluster::{Cluster, Options, Replica, Tls, sum_of};
 use hydrascale_kit::load::quantile;
 use hydrascale_kit::log::Mark;
+use hydrascale_kit::network::netns;
 use hydrascale_kit::noise::{Server, fetch_server_key};
-use hydrascale_kit::{Context, netns};
 use tokio::time::{Instant, sleep};
 
 use self::clients::Clients;

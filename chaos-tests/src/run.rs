@@ -9,12 +9,10 @@ mod times;
 use std::{env, fs, ops::Range, path::Path, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_kit::{
-    cluster::{Cluster, Options, Replica},
-    links::{Links, client_link_address},
-    log::Mark,
-    runner::Context,
-};
+use hydrascale_kit::cluster::{Cluster, Options, Replica};
+use hydrascale_kit::log::Mark;
+use hydrascale_kit::network::links::{Links, client_link_address};
+use hydrascale_kit::runner::Context;
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use tokio::time::{Instant, sleep, sleep_until};
 

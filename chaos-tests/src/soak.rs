@@ -9,14 +9,12 @@ mod verdict;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_kit::{
-    address::{CONTROL_NAME, replica_ip},
-    cluster::{Cluster, Options, Tls, sum_of},
-    netns,
-    pebble::{self, Pebble, Settings},
-    program::Program,
-    runner::Context,
-};
+use hydrascale_kit::cluster::{Cluster, Options, Tls, sum_of};
+use hydrascale_kit::network::address::{CONTROL_NAME, replica_ip};
+use hydrascale_kit::network::netns;
+use hydrascale_kit::pebble::{self, Pebble, Settings};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::runner::Context;
 use serde_json::json;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 

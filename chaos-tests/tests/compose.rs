@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::FutureExt as _;
-use hydrascale_kit::address::CLIENT_PORT;
 use hydrascale_kit::log::Mark;
+use hydrascale_kit::network::address::CLIENT_PORT;
 use hydrascale_kit::observer::Observer;
 use hydrascale_kit::process::Process;
 use hydrascale_kit::program::Program;

@@ -12,12 +12,12 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use hydrascale_kit::clients::{self, Tailscaled};
 use hydrascale_kit::cluster::{Cluster, Options, Tls};
 use hydrascale_kit::fleet::{Fleet, Plan, Policy, Start};
-use hydrascale_kit::flood::Flood;
 use hydrascale_kit::load::Streams;
 use hydrascale_kit::noise::{CAPVER, Connection, Identity, Registration, fetch_server_key};
 use hydrascale_kit::program::Program;
-use hydrascale_kit::requests::{RequestLoop, Samples};
 use hydrascale_kit::tailnet::{Paths, Tailnet};
+use hydrascale_kit::traffic::flood::Flood;
+use hydrascale_kit::traffic::requests::{RequestLoop, Samples};
 use hydrascale_kit::{Context, Group, fleet, scenarios, wait, web};
 use tokio::time::sleep;
 

@@ -8,7 +8,7 @@ mod site;
 use std::time::Duration;
 
 use hydrascale_kit::cluster::SlowSync;
-use hydrascale_kit::links::Defect::{Inbound, LargePackets, Loss, Outbound};
+use hydrascale_kit::network::links::Defect::{Inbound, LargePackets, Loss, Outbound};
 use hydrascale_kit::program::Program;
 use hydrascale_kit::{Group, Scenario};
 

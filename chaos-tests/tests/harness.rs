@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use futures::FutureExt as _;
-use hydrascale_kit::{Group, Scenario, address, homes};
+use hydrascale_kit::network::address;
+use hydrascale_kit::{Group, Scenario, homes};
 use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::timeout;

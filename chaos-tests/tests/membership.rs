@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use hydrascale_kit::cluster::{Cluster, check_addresses};
-use hydrascale_kit::joins::{Load, check_kept};
 use hydrascale_kit::log::Mark;
 use hydrascale_kit::observer::{Observer, PeerChangeKind};
 use hydrascale_kit::program::Program;
 use hydrascale_kit::rest::Rest;
+use hydrascale_kit::traffic::joins::{Load, check_kept};
 use hydrascale_kit::{Context, Group, http, scenarios, wait};
 use serde_json::{Value, json};
 

@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_kit::address::CLIENT_PORT;
 use hydrascale_kit::clients::{ClientOptions, Tailscaled};
 use hydrascale_kit::cluster::{Cluster, Options, Tls};
 use hydrascale_kit::log::Mark;
+use hydrascale_kit::network::address::CLIENT_PORT;
 use hydrascale_kit::program::Program;
 use hydrascale_kit::reverse_proxy::ReverseProxy;
 use hydrascale_kit::{Context, Group, homes, scenarios, wait};

@@ -8,8 +8,8 @@ use hydrascale_kit::clients::{self, Tailscaled};
 use hydrascale_kit::cluster::Replica;
 use hydrascale_kit::observer::Observer;
 use hydrascale_kit::program::Program;
-use hydrascale_kit::requests::RequestLoop;
 use hydrascale_kit::tailnet::{Paths, Tailnet};
+use hydrascale_kit::traffic::requests::RequestLoop;
 use hydrascale_kit::{Context, Group, scenarios, wait, web};
 
 const LIMIT: Duration = Duration::from_secs(240);

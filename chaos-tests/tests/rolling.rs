@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use hydrascale_kit::cluster::{Cluster, Options, sum_of};
 use hydrascale_kit::program::Program;
-use hydrascale_kit::requests::{RequestLoop, Samples};
 use hydrascale_kit::tailnet::{Paths, Tailnet};
+use hydrascale_kit::traffic::requests::{RequestLoop, Samples};
 use hydrascale_kit::{Context, Group, homes, scenarios, wait, web};
 use tokio::time::sleep;
 

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use futures::FutureExt as _;
 use hydrascale_kit::cluster::{Cluster, Options, check_addresses};
-use hydrascale_kit::joins::{Load, check_kept};
 use hydrascale_kit::program::Program;
+use hydrascale_kit::traffic::joins::{Load, check_kept};
 use hydrascale_kit::{Context, Group, Scenario, wait};
 
 const LIMIT: Duration = Duration::from_secs(240);

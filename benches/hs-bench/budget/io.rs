@@ -1,8 +1,8 @@
 //! Output of replicas to their disks and TCP connections, as the kernel counts it.
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_kit::address::{CLIENT_PORT, PEER_PORT};
 use hydrascale_kit::load::{Figure, written_bytes};
+use hydrascale_kit::network::address::{CLIENT_PORT, PEER_PORT};
 use tokio::process::Command;
 
 /// Returns the output of each process since its start, without connections that are closed.

@@ -14,15 +14,13 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{ClientOptions, LocalApi, go_log::registered, start_embedded};
-use crate::{
-    address::ACME_ADDRESS,
-    cluster::sum_of,
-    log::{Log, Mark},
-    process::Process,
-    program::Program,
-    wait,
-    web::{self, Route},
-};
+use crate::cluster::sum_of;
+use crate::log::{Log, Mark};
+use crate::network::address::ACME_ADDRESS;
+use crate::process::Process;
+use crate::program::Program;
+use crate::wait;
+use crate::web::{self, Route};
 
 /// Time limit for a command that must succeed.
 const COMMAND_LIMIT: Duration = Duration::from_secs(60);

@@ -2,13 +2,12 @@
 
 use std::path::Path;
 
-use crate::{
-    address::{
-        BALANCER_IP, CLIENT_PORT, CONTROL_NAME, GRPC_PORT, METRICS_PORT, PEER_PORT, RELAY_PORT,
-        STUN_PORT, balancer_address, replica_ip,
-    },
-    certificate, links,
+use crate::certificate;
+use crate::network::address::{
+    BALANCER_IP, CLIENT_PORT, CONTROL_NAME, GRPC_PORT, METRICS_PORT, PEER_PORT, RELAY_PORT,
+    STUN_PORT, balancer_address, replica_ip,
 };
+use crate::network::links;
 
 /// MagicDNS suffix of the tailnet under test.
 pub(super) const BASE_DOMAIN: &str = "tail.test";

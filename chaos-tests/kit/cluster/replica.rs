@@ -18,15 +18,12 @@ use super::{
     leap::Leap,
     slow_sync::SlowSync,
 };
-use crate::{
-    address::{BALANCER_IP, CLIENT_PORT, METRICS_PORT, replica_ip},
-    certificate, http, links,
-    log::{Log, Mark},
-    netns,
-    process::{Process, Signal},
-    program::Program,
-    wait,
-};
+use crate::log::{Log, Mark};
+use crate::network::address::{BALANCER_IP, CLIENT_PORT, METRICS_PORT, replica_ip};
+use crate::network::{links, netns};
+use crate::process::{Process, Signal};
+use crate::program::Program;
+use crate::{certificate, http, wait};
 
 /// Time limit from the start of a process to readiness, including elections and a snapshot on a
 /// slow test machine.

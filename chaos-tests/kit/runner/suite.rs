@@ -16,7 +16,7 @@ use libtest_mimic::{Arguments, Completion, Failed, Trial};
 
 use super::scenario::{Entry, Group, Scenario, Tier};
 use super::{ERROR_FILE, SCENARIO, SCRATCH, SEED, keep_unless, new_scratch, seed};
-use crate::netns;
+use crate::network::netns;
 
 /// Environment variable for the tiers that run, such as `test,ci`. The scenarios of the other tiers
 /// are ignored.

@@ -8,7 +8,10 @@ use serde_json::json;
 use tokio::io::AsyncWriteExt as _;
 
 use super::node;
-use crate::{Context, address::balancer_address, process::Process, program::Program};
+use crate::Context;
+use crate::network::address::balancer_address;
+use crate::process::Process;
+use crate::program::Program;
 
 /// Time limit for an action. The first one includes the start of Chromium.
 const ACTION_LIMIT: Duration = Duration::from_secs(120);

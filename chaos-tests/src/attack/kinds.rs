@@ -9,7 +9,7 @@ use futures::FutureExt as _;
 use futures::future::LocalBoxFuture;
 use h2::client::SendRequest;
 use http::Request;
-use hydrascale_kit::address::{CLIENT_PORT, GRPC_PORT, PEER_PORT, RELAY_PORT, STUN_PORT};
+use hydrascale_kit::network::address::{CLIENT_PORT, GRPC_PORT, PEER_PORT, RELAY_PORT, STUN_PORT};
 use hydrascale_kit::noise::{CAPVER, Connection, Identity, Registration, Server};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, UdpSocket};

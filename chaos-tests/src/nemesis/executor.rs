@@ -8,9 +8,12 @@ mod rollback;
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use anyhow::{Context as _, Result, bail};
-use hydrascale_kit::{
-    address::replica_ip, blocked::Blocked, cluster::Cluster, links::Links, process::Signal, wait,
-};
+use hydrascale_kit::cluster::Cluster;
+use hydrascale_kit::network::address::replica_ip;
+use hydrascale_kit::network::blocked::Blocked;
+use hydrascale_kit::network::links::Links;
+use hydrascale_kit::process::Signal;
+use hydrascale_kit::wait;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::fault::Fault;

@@ -1,6 +1,6 @@
 //! Network partitions. Pure.
 
-use hydrascale_kit::links::BlockedPairs;
+use hydrascale_kit::network::links::BlockedPairs;
 
 /// Blocks the network between two groups in both directions.
 pub(super) fn separate(one: &[usize], two: &[usize]) -> BlockedPairs {

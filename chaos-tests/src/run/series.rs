@@ -13,10 +13,8 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use hydrascale_kit::{
-    netns::killed_with_parent,
-    program::{Program, SERVER},
-};
+use hydrascale_kit::network::netns::killed_with_parent;
+use hydrascale_kit::program::{Program, SERVER};
 use parking_lot::Mutex;
 use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use serde_json::json;

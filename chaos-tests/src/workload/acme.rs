@@ -14,16 +14,14 @@ use axum::{
     http::{StatusCode, Uri},
 };
 use data_encoding::{BASE64_MIME, HEXLOWER};
-use hydrascale_kit::{
-    Context,
-    address::{CLIENT_PORT, CONTROL_NAME, REDIRECT_PORT, REPLICAS_MAX, replica_ip},
-    certificate,
-    cluster::Cluster,
-    http, netns,
-    pebble::{self, Pebble, Settings},
-    program::Program,
-    wait,
+use hydrascale_kit::cluster::Cluster;
+use hydrascale_kit::network::address::{
+    CLIENT_PORT, CONTROL_NAME, REDIRECT_PORT, REPLICAS_MAX, replica_ip,
 };
+use hydrascale_kit::network::netns;
+use hydrascale_kit::pebble::{self, Pebble, Settings};
+use hydrascale_kit::program::Program;
+use hydrascale_kit::{Context, certificate, http, wait};
 use rand::{Rng as _, seq::SliceRandom as _};
 use reqwest::{Certificate, tls::TlsInfo};
 use serde_json::{Value, json};

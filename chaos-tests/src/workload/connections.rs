@@ -12,17 +12,14 @@ mod pings;
 use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result, bail};
-use hydrascale_kit::{
-    address::{BALANCER_IP, STUN_PORT},
-    balancer::Balancer,
-    clients::{ClientOptions, Tailscaled},
-    cluster::Cluster,
-    homes, http,
-    process::Process,
-    program::Program,
-    runner::Context,
-    wait,
-};
+use hydrascale_kit::balancer::Balancer;
+use hydrascale_kit::clients::{ClientOptions, Tailscaled};
+use hydrascale_kit::cluster::Cluster;
+use hydrascale_kit::network::address::{BALANCER_IP, STUN_PORT};
+use hydrascale_kit::process::Process;
+use hydrascale_kit::program::Program;
+use hydrascale_kit::runner::Context;
+use hydrascale_kit::{homes, http, wait};
 use serde_json::json;
 use tokio::{process::Command, task::JoinSet, time::Instant};
 

@@ -6,10 +6,10 @@ use anyhow::{Result, ensure};
 use futures::future::try_join_all;
 use hydrascale_kit::Context;
 use hydrascale_kit::cluster::{Cluster, Options, Replica};
-use hydrascale_kit::links::Links;
+use hydrascale_kit::network::links::Links;
+use hydrascale_kit::network::proxy::{Flow, Latency, Modes};
 use hydrascale_kit::process::Signal;
-use hydrascale_kit::proxy::{Flow, Latency, Modes};
-use hydrascale_kit::writes::{Writer, Writes};
+use hydrascale_kit::traffic::writes::{Writer, Writes};
 use tokio::time::sleep;
 
 use crate::faults::checks::{

@@ -7,7 +7,7 @@ use hydrascale_kit::Context;
 use hydrascale_kit::cluster::{CLOCK_DELAY, Cluster, Skew, time_of};
 use hydrascale_kit::log::Mark;
 use hydrascale_kit::observer::{Observer, PeerChangeKind};
-use hydrascale_kit::writes::Writes;
+use hydrascale_kit::traffic::writes::Writes;
 use serde_json::Value;
 use tokio::time::sleep;
 

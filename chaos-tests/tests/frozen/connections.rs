@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use futures::future::select_all;
-use hydrascale_kit::address::balancer_address;
 use hydrascale_kit::cluster::{Options, Tls};
+use hydrascale_kit::network::address::balancer_address;
 use hydrascale_kit::process::Signal;
 use hydrascale_kit::tailnet::Tailnet;
 use hydrascale_kit::{Context, http};

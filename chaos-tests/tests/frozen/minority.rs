@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use hydrascale_kit::address::{RELAY_PORT, STUN_PORT};
-use hydrascale_kit::blocked::Blocked;
 use hydrascale_kit::clients::Tailscaled;
 use hydrascale_kit::cluster::Options;
+use hydrascale_kit::network::address::{RELAY_PORT, STUN_PORT};
+use hydrascale_kit::network::blocked::Blocked;
 use hydrascale_kit::process::Signal;
 use hydrascale_kit::tailnet::{Paths, Tailnet};
 use hydrascale_kit::{Context, homes};

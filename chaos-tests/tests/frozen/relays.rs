@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use futures::{StreamExt as _, stream};
-use hydrascale_kit::blocked::Blocked;
 use hydrascale_kit::clients::Tailscaled;
 use hydrascale_kit::cluster::{Options, Tls};
+use hydrascale_kit::network::blocked::Blocked;
 use hydrascale_kit::process::Signal;
 use hydrascale_kit::tailnet::{Paths, Tailnet};
 use hydrascale_kit::{Context, homes};

@@ -5,16 +5,17 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use hydrascale_kit::address::CLIENT_PORT;
 use hydrascale_kit::balancer::Balancer;
-use hydrascale_kit::blocked::Blocked;
 use hydrascale_kit::certificate::HOSTED_NAME;
 use hydrascale_kit::clients::{ClientOptions, Tailscaled, netmap_received, stream_opened};
 use hydrascale_kit::cluster::{Cluster, Options, Replica, Tls};
 use hydrascale_kit::log::Log;
+use hydrascale_kit::network::address::CLIENT_PORT;
+use hydrascale_kit::network::blocked::Blocked;
+use hydrascale_kit::network::netns;
 use hydrascale_kit::process::Signal;
 use hydrascale_kit::reverse_proxy::ReverseProxy;
-use hydrascale_kit::{Context, homes, netns};
+use hydrascale_kit::{Context, homes};
 use tokio::time::{sleep, timeout};
 
 use crate::frozen::observe::{lacks_peer, peer, reach_each_other, time_until, until, wait_home};

@@ -7,10 +7,11 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use hydrascale_kit::Context;
 use hydrascale_kit::log::Mark;
+use hydrascale_kit::network::netns;
 use hydrascale_kit::process::Process;
 use hydrascale_kit::program::Program;
-use hydrascale_kit::{Context, netns};
 use tokio::process::Command;
 
 pub(super) const STEP_LIMIT: Duration = Duration::from_secs(60);

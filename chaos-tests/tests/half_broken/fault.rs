@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use futures::future::try_join_all;
 use hydrascale_kit::cluster::{Cluster, Options};
-use hydrascale_kit::links::Defect;
+use hydrascale_kit::network::links::Defect;
 use hydrascale_kit::process::Signal;
 use tokio::time::sleep;
 

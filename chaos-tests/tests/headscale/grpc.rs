@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_kit::address::GRPC_PORT;
 use hydrascale_kit::certificate::{self, HOSTED_NAME};
 use hydrascale_kit::cluster::{Cluster, Options, Tls};
+use hydrascale_kit::network::address::GRPC_PORT;
 use hydrascale_kit::program::Program;
 use hydrascale_kit::{Context, Scenario, http, scenarios};
 use tokio::process::Command;

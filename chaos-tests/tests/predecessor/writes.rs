@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use hydrascale_kit::cluster::{Cluster, Node, Replica, check_addresses, nodes_of};
 use hydrascale_kit::http::Endpoint;
-use hydrascale_kit::joins::{Load, check_kept};
+use hydrascale_kit::traffic::joins::{Load, check_kept};
 use hydrascale_kit::{Context, http};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;

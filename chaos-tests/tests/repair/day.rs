@@ -7,10 +7,10 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_kit::address::{PEER_PORT, replica_ip};
 use hydrascale_kit::cluster::{Cluster, Exit, Options};
+use hydrascale_kit::network::address::{PEER_PORT, replica_ip};
 use hydrascale_kit::process::Signal;
-use hydrascale_kit::writes::Writer;
+use hydrascale_kit::traffic::writes::Writer;
 use hydrascale_kit::{Context, wait};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;

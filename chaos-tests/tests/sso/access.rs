@@ -3,9 +3,10 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use hydrascale_kit::flow::Flow;
+use hydrascale_kit::network::netns;
 use hydrascale_kit::tailnet::Tailnet;
-use hydrascale_kit::{Context, netns, ssh};
+use hydrascale_kit::traffic::flow::Flow;
+use hydrascale_kit::{Context, ssh};
 use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::time::timeout;

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use hydrascale_kit::clients::Tailscaled;
 use hydrascale_kit::cluster::Options;
-use hydrascale_kit::flow::Flow;
 use hydrascale_kit::program::Program;
 use hydrascale_kit::sso::Sso;
+use hydrascale_kit::traffic::flow::Flow;
 use hydrascale_kit::{Context, wait};
 use serde_json::{Value, json};
 

@@ -1,10 +1,11 @@
 //! SSH rules with `action: check`.
 
 use anyhow::{Context as _, Result, ensure};
+use hydrascale_kit::Context;
+use hydrascale_kit::network::netns;
 use hydrascale_kit::program::Program;
 use hydrascale_kit::ssh::{OUTPUT, has_run, line_with, log_in};
 use hydrascale_kit::sso::Sso;
-use hydrascale_kit::{Context, netns};
 use serde_json::json;
 
 pub(crate) async fn check(context: Context) -> Result<()> {

@@ -4,12 +4,12 @@ use std::fs;
 
 use anyhow::{Result, ensure};
 use hydrascale_kit::Context;
-use hydrascale_kit::address::balancer_address;
 use hydrascale_kit::balancer::Balancer;
 use hydrascale_kit::clients::{ClientOptions, Tailscaled};
 use hydrascale_kit::cluster::Cluster;
+use hydrascale_kit::network::address::balancer_address;
+use hydrascale_kit::network::proxy::Proxy;
 use hydrascale_kit::program::Program;
-use hydrascale_kit::proxy::Proxy;
 use serde_json::Value;
 
 use super::commands::{approve, join, names, run, start_single, text};

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result, ensure};
 use hydrascale_kit::Context;
 use hydrascale_kit::clients::{ClientOptions, Tailscaled};
-use hydrascale_kit::netns::ip;
+use hydrascale_kit::network::netns::ip;
 use hydrascale_kit::program::Program;
 use hydrascale_kit::tailnet::Tailnet;
 use serde_json::json;

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use futures::future::try_join_all;
-use hydrascale_kit::address::RELAY_PORT;
 use hydrascale_kit::cluster::Replica;
 use hydrascale_kit::derp::frame::{Frames, RECV_PACKET, SEND_PACKET};
 use hydrascale_kit::derp::{self, Node, Scheme, Target, Transport};
 use hydrascale_kit::limit::within;
+use hydrascale_kit::network::address::RELAY_PORT;
 use tokio::time::timeout;
 
 use super::commands::STEP_LIMIT;

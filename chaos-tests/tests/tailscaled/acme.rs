@@ -7,14 +7,15 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use data_encoding::BASE64;
-use hydrascale_kit::address::{BALANCER_IP, CONTROL_NAME, replica_ip};
 use hydrascale_kit::balancer::Balancer;
 use hydrascale_kit::clients::Tailscaled;
 use hydrascale_kit::cluster::{Options, Tls};
+use hydrascale_kit::network::address::{BALANCER_IP, CONTROL_NAME, replica_ip};
+use hydrascale_kit::network::netns;
 use hydrascale_kit::pebble::{self, Pebble, Settings};
 use hydrascale_kit::process::Signal;
 use hydrascale_kit::program::{Program, is_tailscale_at_least};
-use hydrascale_kit::{Context, http, netns, wait};
+use hydrascale_kit::{Context, http, wait};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_kit::address::BALANCER_IP;
 use hydrascale_kit::clients::Tailscaled;
 use hydrascale_kit::cluster::{Options, Tls};
 use hydrascale_kit::log::Mark;
+use hydrascale_kit::network::address::BALANCER_IP;
 use hydrascale_kit::process::Signal;
 use hydrascale_kit::program::{Program, is_tailscale_at_least};
 use hydrascale_kit::{Context, certificate};

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_kit::address::replica_ip;
 use hydrascale_kit::clients::Tailscaled;
 use hydrascale_kit::cluster::{Options, Tls};
 use hydrascale_kit::log::Mark;
+use hydrascale_kit::network::address::replica_ip;
+use hydrascale_kit::network::netns;
 use hydrascale_kit::process::{Process, Signal};
 use hydrascale_kit::program::{Program, is_tailscale_at_least};
-use hydrascale_kit::{Context, certificate, netns, wait};
+use hydrascale_kit::{Context, certificate, wait};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;

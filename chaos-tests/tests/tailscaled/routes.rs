@@ -9,7 +9,7 @@ use hydrascale_kit::Context;
 use hydrascale_kit::clients::Tailscaled;
 use hydrascale_kit::cluster::Options;
 use hydrascale_kit::log::Mark;
-use hydrascale_kit::netns::ip;
+use hydrascale_kit::network::netns::ip;
 use hydrascale_kit::process::Signal;
 use hydrascale_kit::program::{Program, is_tailscale_at_least};
 use hydrascale_kit::wait::until;

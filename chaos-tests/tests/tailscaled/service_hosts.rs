@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
-use hydrascale_kit::address::replica_ip;
 use hydrascale_kit::clients::Tailscaled;
 use hydrascale_kit::cluster::Options;
+use hydrascale_kit::network::address::replica_ip;
 use hydrascale_kit::pebble::{self, Settings};
 use hydrascale_kit::process::Signal;
 use hydrascale_kit::program::{Program, is_tailscale_at_least};

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use hydrascale_kit::network::netns;
 use hydrascale_kit::process::Signal;
 use hydrascale_kit::program::Program;
 use hydrascale_kit::ssh::{OUTPUT, has_run, line_with, log_in};
-use hydrascale_kit::{Context, netns, wait};
+use hydrascale_kit::{Context, wait};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpListener;

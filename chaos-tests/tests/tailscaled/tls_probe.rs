@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use hydrascale_kit::address::{CLIENT_PORT, CONTROL_NAME, GRPC_PORT, RELAY_PORT};
 use hydrascale_kit::cluster::Cluster;
+use hydrascale_kit::network::address::{CLIENT_PORT, CONTROL_NAME, GRPC_PORT, RELAY_PORT};
 use hydrascale_kit::{Context, wait};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;

@@ -5,15 +5,16 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use hydrascale_kit::address::{
-    BALANCER_IP, CLIENT_PORT, CONTROL_NAME, PEER_PORT, STUN_PORT, replica_ip,
-};
 use hydrascale_kit::balancer::Balancer;
 use hydrascale_kit::clients::{ClientOptions, Tailscaled};
 use hydrascale_kit::cluster::{Cluster, Options, TIMING_MULTIPLIER, Tls};
+use hydrascale_kit::network::address::{
+    BALANCER_IP, CLIENT_PORT, CONTROL_NAME, PEER_PORT, STUN_PORT, replica_ip,
+};
+use hydrascale_kit::network::netns;
 use hydrascale_kit::process::Process;
 use hydrascale_kit::program::Program;
-use hydrascale_kit::{Context, Scenario, certificate, homes, netns, scenarios, wait};
+use hydrascale_kit::{Context, Scenario, certificate, homes, scenarios, wait};
 use serde_json::{Value, json};
 use tokio::process::Command;
 

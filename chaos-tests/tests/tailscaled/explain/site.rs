@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use hydrascale_kit::clients::Tailscaled;
-use hydrascale_kit::netns::ip;
+use hydrascale_kit::network::netns::ip;
 use hydrascale_kit::program::Program;
 use hydrascale_kit::rest::Rest;
 use hydrascale_kit::tailnet::Tailnet;

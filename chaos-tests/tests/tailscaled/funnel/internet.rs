@@ -5,9 +5,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use hydrascale_kit::network::netns;
 use hydrascale_kit::process::Process;
 use hydrascale_kit::program::Program;
-use hydrascale_kit::{Context, certificate, netns, wait};
+use hydrascale_kit::{Context, certificate, wait};
 use tokio::process::Command;
 
 pub(super) const CLIENT_IP: &str = "198.51.100.2";

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use anyhow::Result;
 
-use crate::netns::ip;
+use super::netns::ip;
 
 /// Unused address with a fixed neighbour entry: packets that are routed to it leave through `a0` and
 /// are lost. A `blackhole` rule would report an error to the sender instead.

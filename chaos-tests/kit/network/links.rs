@@ -18,10 +18,8 @@ use std::{
 
 use anyhow::{Context as _, Result};
 
-use crate::{
-    address::{CLIENT_PORT, PEER_PORT, replica_ip},
-    proxy::{Flow, Modes, Proxy},
-};
+use super::address::{CLIENT_PORT, PEER_PORT, replica_ip};
+use super::proxy::{Flow, Modes, Proxy};
 
 /// Ordered pairs (from, to) of replicas between which the network is blocked.
 pub type BlockedPairs = BTreeSet<(usize, usize)>;

@@ -22,7 +22,7 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::address::{BALANCER_IP, REPLICAS_MAX, replica_ip};
+use super::address::{BALANCER_IP, REPLICAS_MAX, replica_ip};
 
 /// Environment variable that is set in the harness process inside the namespace.
 const INSIDE: &str = "HYDRASCALE_CHAOS_INSIDE";
