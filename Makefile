@@ -90,6 +90,7 @@ check: setup-build
 	@$(STAGE) console deploy/build/console check
 	@$(STAGE) links python3 -B deploy/site/links.py
 	@$(STAGE) architecture .ci/architecture
+	@$(STAGE) planted-patches .ci/planted --check
 	@$(STAGE) clippy cargo clippy --locked --workspace --all-targets -- -D warnings
 	@RUSTDOCFLAGS="-D warnings" $(STAGE) docs cargo doc --locked --workspace --no-deps
 	@$(STAGE) workflows $$(.ci/tools --path actionlint) .github/workflows/*.yml

@@ -97,13 +97,14 @@ advisories:
 
 # SEED=N SEEDS=1 repeats one seed, TIER=log, cluster, liveness, netmaps, attacker or tailnets selects one tier, and
 # SHRINK=1 reduces the first failure.
-# BUG=name plants a known bug (raft/machine/src/planted.rs), and the run must fail.
+# BUG=name plants a known bug (chaos-tests/planted), and the run must fail.
 # Only a run without SEED, SEEDS, TIER and BUG resumes and writes the report. Such a run uses the optimised profile
 # `checked`, as planted and chaos-long do; PROFILE=dev uses the build of the tests instead.
 SELECTED = $(SEED)$(SEEDS)$(TIER)$(BUG)
 SERIES_PROFILE = $(or $(PROFILE),$(if $(SELECTED),dev,checked))
 SERIES_DIR = $(CARGO_TARGET_DIR)/$(SERIES_PROFILE:dev=debug)
-SIMULATION = $(CARGO_TEST) --profile $(SERIES_PROFILE) --test simulation
+SOURCES = $(if $(BUG),.ci/planted)
+SIMULATION = $(SOURCES) $(CARGO_TEST) --profile $(SERIES_PROFILE) --test simulation
 SIMULATE = $(if $(SELECTED),,.ci/report) env HYDRASCALE_SIM_SEED=$(SEED) HYDRASCALE_SIM_SEEDS=$(SEEDS) \
   HYDRASCALE_SIM_BUG=$(BUG) HYDRASCALE_SIM_SHRINK=$(SHRINK) $(SIMULATION) -- --ignored --nocapture --test-threads 1
 simulate: setup-build
@@ -117,13 +118,16 @@ properties: test-build
 	@for run in $$(seq $(or $(RUNS),30)); do SEED=$$SRANDOM ONLY_PROPERTIES=1 $(STAGE) properties .ci/test unit || exit; done
 
 # Prints after how many seeds the simulation finds each planted bug; fails if one is missed. BUG=name selects one.
-# Every build of the tests has the bugs. To plant one in real replicas:
-# HYDRASCALE_PLANTED_BUG=name chaos run --workload users,nodes --nemesis kill-leader,halves
-planted: test-build
-	@.ci/tools python
+planted: SOURCES = .ci/planted
+planted: setup-build
+	@.ci/tools python namespace
 	@$(STAGE) simulate-build $(SIMULATION) --no-run
-	@$(STAGE) planted $(SIMULATE) planted::every_planted_bug
-	@CI=true HYDRASCALE_PLANTED_BUG=apply-panics $(STAGE) planted-faults .ci/test on-request faults "planted panic"
+	@$(STAGE) planted $(SIMULATE) $(if $(BUG),every_planted_bug,planted)
+ifeq ($(filter-out apply-panics,$(BUG)),)
+	@$(STAGE) planted-build $(SOURCES) $(TEST_BUILD)
+	@CI=true HYDRASCALE_PLANTED_BUG=apply-panics $(STAGE) planted-faults $(SOURCES) $(CARGO_TEST) --test scenarios -- \
+	  --include-ignored "planted panic"
+endif
 
 # TARGET="stun derp" chooses targets.
 fuzz: setup-build

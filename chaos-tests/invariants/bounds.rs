@@ -198,13 +198,4 @@ mod tests {
         let found = net.forge(reset, |after, _| *after = with_login);
         assert!(found.contains(&Bounded), "{found:?}");
     }
-
-    #[test]
-    fn a_row_without_a_deadline_is_reported() {
-        let mut net = Monitored::new().with(crate::testing::start_login());
-        let found = crate::testing::planted(hydrascale_machine::Bug::LoginNeverRemoved, || {
-            net.forge(crate::testing::reject_login(), |_, _| {})
-        });
-        assert_eq!(found, [Bounded]);
-    }
 }

@@ -1,6 +1,6 @@
 //! A small tailnet under a monitor, and ways to show the monitor what a correct apply never does.
 
-use hydrascale_machine::{Bug, FEATURE_LEVELS, Row, plant};
+use hydrascale_machine::{FEATURE_LEVELS, Row};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, Command};
 use hydrascale_state::testing::{Tailnet, login};
@@ -87,13 +87,6 @@ pub(crate) fn invariants(found: Vec<Violation>) -> Vec<Invariant> {
     invariants.sort();
     invariants.dedup();
     invariants
-}
-
-pub(crate) fn planted<T>(bug: Bug, run: impl FnOnce() -> T) -> T {
-    plant(Some(bug));
-    let result = run();
-    plant(None);
-    result
 }
 
 /// Returns the state with an edit of the last row of a table.

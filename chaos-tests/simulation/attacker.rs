@@ -26,9 +26,9 @@ use std::collections::BTreeSet;
 use std::thread;
 use std::time::Duration;
 
-use hydrascale_machine::{Bug, plant};
 use hydrascale_net::blocking;
 use hydrascale_net::clock::block_on_paused;
+use hydrascale_planted::{Bug, plant};
 
 use self::world::World;
 use crate::cluster::entropy;

@@ -22,7 +22,7 @@ mod wire;
 pub(crate) mod world;
 mod writers;
 
-use hydrascale_machine::Bug;
+use hydrascale_planted::Bug;
 
 use self::child::simulate;
 use self::plan::{Kind, Plan};

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use std::{env, fmt, thread};
 
 use hydrascale_generator::{ALL, Coverage};
-use hydrascale_machine::{Bug, plant};
+use hydrascale_planted::{Bug, plant};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -69,6 +69,9 @@ pub(crate) enum Tier {
 }
 
 impl Tier {
+    pub(crate) const ALL: [Self; 5] =
+        [Self::Log, Self::Attacker, Self::Tailnets, Self::Cluster, Self::Liveness];
+
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Log => "log",
@@ -309,7 +312,8 @@ pub(crate) fn number(name: &str, default: u64) -> u64 {
 /// Returns the bug that `make` has named.
 pub(crate) fn chosen_bug() -> Option<Bug> {
     let name = setting("HYDRASCALE_SIM_BUG")?;
-    Some(Bug::named(&name).unwrap_or_else(|| panic!("no planted bug is named {name}")))
+    let bug = crate::planted::bugs().map(|(bug, _)| bug).find(|bug| *bug == name);
+    Some(bug.unwrap_or_else(|| panic!("no planted bug is named {name}")))
 }
 
 fn run_chosen(tier: Tier) {

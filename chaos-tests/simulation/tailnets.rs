@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hydrascale_generator::Generator;
-use hydrascale_machine::{Bug, FEATURE_LEVELS, plant};
+use hydrascale_machine::FEATURE_LEVELS;
+use hydrascale_planted::{Bug, plant};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Command, Outcome, outcome};
 use hydrascale_state::{ApplyContext, Change, State};
@@ -201,19 +202,10 @@ fn has_refusal(outcome: &Outcome, reason: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::series::{Series, Tier};
 
     #[test]
     fn no_tailnet_notices_another() {
         Series::new(Tier::Tailnets, 1..17).run().extend_until_covered(60).judge();
-    }
-
-    #[test]
-    fn each_planted_leak_is_found() {
-        for bug in Bug::OF_TAILNETS {
-            let is_found = (1..=40).any(|seed| !run(seed, Some(bug)).violations.is_empty());
-            assert!(is_found, "{} was not found", bug.name());
-        }
     }
 }

@@ -275,8 +275,8 @@ fn check_planted(context: &Context, cluster: &Cluster) -> Result<()> {
         let lines = replica.log()?.lines_since(Mark::START, |line| line.contains(&said));
         ensure!(
             !lines.is_empty(),
-            "replica {} does not log that bug {bug} is planted in it: use the server that \
-             `make chaos` builds, or unset {PLANTED_BUG}",
+            "replica {} does not log that bug {bug} is planted in it: run `.ci/planted make \
+             chaos`, or unset {PLANTED_BUG}",
             replica.name()
         );
     }

@@ -31,7 +31,6 @@ mod fuzz;
 mod health;
 mod log;
 mod membership;
-mod planted;
 mod replica;
 mod replication;
 #[cfg(any(test, feature = "testing"))]

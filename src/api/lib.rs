@@ -48,7 +48,6 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router, middleware};
 use hydrascale_api_types::{Route, V1, V2};
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_state::State;
 use tracing::Instrument;
 
@@ -247,7 +246,7 @@ async fn identify(
         wait_applied(&api.cluster, index).await?;
     }
     if stale {
-        if key.is_some() && !is_planted(Bug::StaleRevocation) {
+        if key.is_some() {
             api.cluster.confirm_fresh().await?;
         }
         let state = api.cluster.state();

@@ -4,7 +4,6 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_net::cpu_share::CpuShare;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_net::tasks::Tasks;
@@ -249,9 +248,6 @@ impl Cluster {
         }
         if self.inner.additional.is_none() {
             self.inner.change_rate.admit(&op, &self.state(), self.metrics()).await?;
-        }
-        if is_planted(Bug::AddressByProposer) {
-            return Ok(self.state().with_chosen_address(op));
         }
         Ok(op)
     }

@@ -17,7 +17,6 @@ use axum::http::{Response, StatusCode};
 use bytes::Bytes;
 use h2::RecvStream;
 use h2::server::SendResponse;
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_maps::map_stream::{MapKind, StreamEnd, StreamRequest};
 use hydrascale_netmap::{Encoding, encode, unknown_node_message};
 use hydrascale_proto::state::v1 as pb;
@@ -255,9 +254,6 @@ fn storable_hostinfo(session: &Session, body: &[u8]) -> Bytes {
 /// Returns the response to send instead if a leader is active and this replica lags behind it:
 /// other replicas serve better.
 async fn wait_for_read_barrier(session: &Session) -> Result<bool, Reply> {
-    if is_planted(Bug::MapWithoutBarrier) {
-        return Ok(true);
-    }
     let control = &session.control;
     control.read_rounds().wait().await;
     let fresh = timeout(BARRIER_TIMEOUT, control.cluster().linearizable()).await;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use hydrascale_machine::{Bug, PLANTED_BUG};
+use hydrascale_planted::{Bug, PLANTED_BUG};
 
 use super::plan::Plan;
 use super::world::{self, violation};
@@ -34,7 +34,7 @@ pub(super) fn simulate(plan: &Plan, planted: Option<Bug>) -> Report {
     let ran = Command::new(program)
         .args(["--exact", CHILD, "--ignored", "--nocapture"])
         .env(ORDER, order)
-        .env(PLANTED_BUG, planted.map_or("", Bug::name))
+        .env(PLANTED_BUG, planted.unwrap_or_default())
         .stderr(planted.map_or_else(Stdio::inherit, |_| Stdio::null()))
         .output()
         .expect("test program can be started again");
@@ -80,7 +80,7 @@ fn run(plan: &Plan, dir: &Path) -> Report {
         violation(format!("no panic: {panicked}"));
     }));
     let (mut report, wrong_log) = scenario::run(plan, dir);
-    let is_real = matches!(hydrascale_machine::chosen_bug(), Ok(None));
+    let is_real = hydrascale_planted::process_bug().is_none();
     if let Some(log) = wrong_log.filter(|_| is_real) {
         let name = format!("cluster-{}", plan.seed);
         report.violations.push(shrink_and_save(&name, log));

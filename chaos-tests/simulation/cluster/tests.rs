@@ -1,7 +1,5 @@
 //! The simulations that every test run has.
 
-use hydrascale_machine::Bug;
-
 use super::{run, shrink, simulate};
 use crate::series::{Series, Tier};
 
@@ -34,10 +32,4 @@ fn regression_plans_keep_the_invariants() {
         let report = simulate(&plan, None);
         assert!(report.violations.is_empty(), "{}: {report}", path.display());
     }
-}
-
-#[test]
-fn a_replica_that_applies_differently_is_found_by_any_seed() {
-    let report = run(Tier::Cluster, 1, Some(Bug::ApplyNotDeterministic));
-    assert!(!report.violations.is_empty(), "{report}");
 }

@@ -12,7 +12,7 @@ use rand::seq::IteratorRandom;
 use super::Generator;
 use super::mix::Mix;
 
-/// Few names are used, so that they collide and the policies match. `Bug::ApplyPanics` needs the
+/// Few names are used, so that they collide and the policies match. `apply-panics` needs the
 /// last one.
 pub(super) const PEOPLE: [&str; 8] = ["ada", "ben", "cy", "dan", "eve", "fay", "gus", "poison"];
 pub(super) const TAGS: [&str; 4] = ["tag:ci", "tag:db", "tag:router", "tag:web"];

@@ -6,7 +6,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use hydrascale_generator::{Coverage, Generator, name};
-use hydrascale_machine::{Bug, FEATURE_LEVELS, plant};
+use hydrascale_machine::FEATURE_LEVELS;
+use hydrascale_planted::plant;
 use hydrascale_proto::state::v1::Command;
 use hydrascale_state::{ApplyContext, State};
 use rand::rngs::StdRng;
@@ -97,8 +98,9 @@ fn a_seed_gives_the_same_log_again_and_its_file_has_the_same_entries() {
 }
 
 #[test]
-fn a_panic_of_apply_fails_a_seed_and_shrinks_to_its_command() {
-    plant(Some(Bug::ApplyPanics));
+#[ignore = "run by `make planted`"]
+fn a_planted_panic_of_apply_fails_a_seed_and_shrinks_to_its_command() {
+    plant(Some("apply-panics"));
     let failed = FIXED_SEEDS.map(run).find(|report| report.failure.is_some());
     let panics = |log: &[Entry]| replay(log).is_err_and(|failure| failure.kind == "Panic");
     let short = shrink::shrink(failed.unwrap().log, panics);

@@ -9,10 +9,10 @@ use std::time::Duration;
 use hydrascale_cluster::testing::{Start as _, Tailnet, op};
 use hydrascale_cluster::{Cluster, LocalControl};
 use hydrascale_generator::Generator;
-use hydrascale_machine::{Bug, plant};
 use hydrascale_net::blocking;
 use hydrascale_net::clock::block_on_paused;
 use hydrascale_netmap::NetmapInput;
+use hydrascale_planted::plant;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::State;
@@ -215,14 +215,15 @@ fn streams_of_one_replica_follow_generated_commands() {
 }
 
 #[test]
-fn a_wrong_delta_is_found_on_one_replica() {
+#[ignore = "run by `make planted`"]
+fn a_planted_wrong_delta_is_found_on_one_replica() {
     for bug in [
-        Bug::RemovalOmitted,
-        Bug::FilterNotResent,
-        Bug::LastPeersKept,
-        Bug::RuleAudienceOmitted,
-        Bug::UserViewersOmitted,
-        Bug::ServiceViewersOmitted,
+        "removal-omitted",
+        "filter-not-resent",
+        "last-peers-kept",
+        "rule-audience-omitted",
+        "user-viewers-omitted",
+        "service-viewers-omitted",
     ] {
         plant(Some(bug));
         assert!((1..20).any(|seed| run(seed).is_err()), "{bug:?}");

@@ -2,7 +2,6 @@
 //! and the types that both sides use.
 
 mod levels;
-mod planted;
 mod reason;
 mod replica_id;
 mod timestamp;
@@ -13,9 +12,6 @@ use std::time::Duration;
 use bytes::Bytes;
 
 pub use self::levels::{FEATURE_LEVELS, LEVEL_0_2, LevelError, Levels};
-#[cfg(feature = "planted-bugs")]
-pub use self::planted::plant;
-pub use self::planted::{Bug, PLANTED_BUG, UnknownBug, chosen_bug, is_planted};
 pub use self::reason::Reason;
 pub use self::replica_id::ReplicaId;
 pub use self::timestamp::{Timestamp, TimestampParseError};

@@ -14,7 +14,6 @@ mod tests;
 use std::io;
 use std::sync::Arc;
 
-use hydrascale_machine::{Bug, is_planted};
 use openraft::LogState;
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use parking_lot::Mutex;
@@ -157,9 +156,6 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         // Publish the vote before it is durable: readers that compare votes then stop early, never
         // late.
         *self.reader.vote().lock() = Some(*vote);
-        if is_planted(Bug::VoteNotSynced) {
-            return Ok(());
-        }
         self.queue.wait_synced().await
     }
 
@@ -185,10 +181,6 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if let Err(error) = self.write_entries(entries) {
             callback.io_completed(Err(io::Error::new(error.kind(), error.to_string())));
             return Err(error);
-        }
-        if is_planted(Bug::AckBeforeStoring) {
-            callback.io_completed(Ok(()));
-            return Ok(());
         }
         self.queue.send(Waiter::Append(callback)).await?;
         if self.sync_append { self.queue.wait_synced().await } else { Ok(()) }

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt};
-use hydrascale_machine::{ApplyContext, Bug, LevelError, Levels, MachineError, is_planted};
+use hydrascale_machine::{ApplyContext, LevelError, Levels, MachineError};
 use hydrascale_proto::raft::v1::{Admin, Proposal, admin, proposal};
 use hydrascale_runtime::chain;
 use openraft::EntryPayload;
@@ -199,9 +199,6 @@ impl MachineStore {
         if proposal.time_epoch == position.time_epoch {
             position.now_ms = position.now_ms.max(proposal.stamped_ms);
         }
-        if is_planted(Bug::ApplyNotDeterministic) {
-            position.now_ms = position.now_ms.max(WallClock::default().now_ms());
-        }
         let now_ms = position.now_ms;
         let dedup = &mut self.loaded.dedup;
         let leapt_ms = now_ms.saturating_sub(before_ms);
@@ -218,9 +215,6 @@ impl MachineStore {
         }
         let (seq, lowest) = (proposal.seq, proposal.lowest_unacked);
         match dedup.admit(now_ms, client, seq, lowest, &mut chunk.batch) {
-            DedupDecision::Stale | DedupDecision::Stored(_) if is_planted(Bug::NoDedup) => {
-                Ok(Response::Outcome(self.execute(chunk, index, now_ms, proposal.body)?))
-            }
             DedupDecision::Stale => {
                 self.counters.commands_stale.add_one();
                 Ok(Response::Stale)

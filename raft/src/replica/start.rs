@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
-use hydrascale_machine::PLANTED_BUG;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -41,7 +40,7 @@ use crate::replication::network::{
 use crate::timing::{MULTIPLIERS, Timing};
 use crate::trust::identity::{DataDir, Identity, IdentityError};
 use crate::trust::tls::{Credentials, PeerName, Tls};
-use crate::{FEATURE_LEVELS, Levels, ReplicaConfig, StateMachine, planted};
+use crate::{FEATURE_LEVELS, Levels, ReplicaConfig, StateMachine};
 
 pub(super) async fn start(
     config: ReplicaConfig,
@@ -49,8 +48,6 @@ pub(super) async fn start(
     machine: Arc<dyn StateMachine>,
 ) -> Result<Inner, StartError> {
     check_config(&config)?;
-    planted::announce()
-        .map_err(|error| StartError::Config { field: PLANTED_BUG, reason: error.to_string() })?;
     let overrides = config.dial_overrides.clone();
     let timeout = Timing::new(config.timing_multiplier).connect();
     let open = |name: &PeerName, tls: &Tls, addresses: &AddressBook| {

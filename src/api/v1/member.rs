@@ -9,7 +9,6 @@ use std::time::Duration;
 use hydrascale_api_types::member::{self as endpoints, Destination, OwnNode, OwnNodes, Reachable};
 use hydrascale_api_types::{Empty, NoBody};
 use hydrascale_cluster::ProposeError;
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_netmap::NetmapInput;
 use hydrascale_netmap::dns::{node_name, service_name};
 use hydrascale_policy::explain::FailedPosture;
@@ -124,10 +123,7 @@ async fn reachable(call: Call, _: Path<0>, _: NoBody) -> ApiResult<Reachable> {
 fn own_node(state: &State, caller: &Caller, id: &str) -> ApiResult<u64> {
     let id = parse_id(id, "path.nodeId")?;
     let user = caller.person()?.id;
-    match state
-        .node(NodeId(id))
-        .is_some_and(|node| node.user_id == Some(user) || is_planted(Bug::MemberNotLimited))
-    {
+    match state.node(NodeId(id)).is_some_and(|node| node.user_id == Some(user)) {
         true => Ok(id),
         false => Err(ApiError::not_found(format!("you have no node {id}"))),
     }

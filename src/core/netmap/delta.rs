@@ -10,7 +10,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_policy::Difference;
 use hydrascale_state::{Change, Node};
 use hydrascale_types::tailcfg::{CapMap, FilterRule, MapResponse};
@@ -369,15 +368,12 @@ impl Delta {
             self.add_attributes(builder, config, viewer, &attributes);
         }
         if let Some((earlier, filter)) = self.changed_filter(id) {
-            let is_omitted = is_planted(Bug::FilterNotResent) && may_narrow(&earlier, &filter);
-            if !is_omitted {
-                if may_narrow(&earlier, &filter) && stores_netmap(&new.attributes(id)) {
-                    // After a restart without a replica, the client enforces the stored filter.
-                    builder.force_rebuild();
-                }
-                let filters = [(BASE_FILTER.to_owned(), Some(filter))];
-                builder.message.packet_filters = filters.into();
+            if may_narrow(&earlier, &filter) && stores_netmap(&new.attributes(id)) {
+                // After a restart without a replica, the client enforces the stored filter.
+                builder.force_rebuild();
             }
+            let filters = [(BASE_FILTER.to_owned(), Some(filter))];
+            builder.message.packet_filters = filters.into();
         }
         let toggles_ssh = self.before.runs_ssh(id) != self.after.runs_ssh(id);
         if toggles_ssh

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_policy::Difference;
 use hydrascale_state::{Change, NodeChange};
 use hydrascale_types::{NodeId, Timestamp, UserId};
@@ -77,10 +76,8 @@ impl DeltaPlan {
         for id in visible.added.union(&visible.changed).filter(is_other) {
             plan.full.insert(*id, after.routes(viewer, *id));
         }
-        if !is_planted(Bug::RemovalOmitted) {
-            let removed = visible.removed.iter().filter(is_other);
-            plan.removed.extend(removed);
-        }
+        let removed = visible.removed.iter().filter(is_other);
+        plan.removed.extend(removed);
         let has_new_expiry = |id: &NodeId| {
             visible.added.contains(id)
                 || change.nodes.get(id).is_some_and(|node_change| node_change.expiry)

@@ -13,7 +13,7 @@ pub(crate) mod commands;
 pub(crate) mod result;
 pub(crate) mod txn;
 
-use hydrascale_machine::{Bug, FEATURE_LEVELS, RowWrite, is_planted};
+use hydrascale_machine::{FEATURE_LEVELS, RowWrite};
 use hydrascale_proto::state::v1::caller::Credential;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
@@ -83,9 +83,7 @@ impl State {
         txn.is_foreign = is_foreign;
         txn.process_deadlines();
         txn.elect_primaries(self);
-        if !is_planted(Bug::EventLost) {
-            txn.queue_events(self, "");
-        }
+        txn.queue_events(self, "");
         let result = match &command.op {
             Some(Op::Batch(batch)) => outcome::Result::Batch(txn.batch(&batch.commands)),
             Some(op) => txn.run(op, 0),

@@ -17,7 +17,6 @@ pub mod lock;
 mod logins;
 mod names;
 mod nodes;
-mod planted;
 mod policies;
 mod reason;
 pub mod rights;

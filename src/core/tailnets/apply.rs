@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hydrascale_machine::{Bug, RowWrite, is_planted};
-use hydrascale_proto::state::v1::{Command, Outcome, Tick, outcome};
+use hydrascale_machine::RowWrite;
+use hydrascale_proto::state::v1::{Command, Outcome, outcome};
 use hydrascale_state::{ApplyContext, ApplyError, Change, Locator, State, tailnet_not_found};
 use hydrascale_types::{NodeKey, TailnetId, Timestamp};
 
@@ -72,11 +72,6 @@ impl Tailnets {
             return self.apply_to_first(ctx, command);
         }
         let mut applied = Applied::default();
-        let neighbour = TailnetId(id.0.saturating_add(1));
-        if is_planted(Bug::DeadlinesOfNeighbour) {
-            let op = Some(Tick {}.into());
-            self.apply_to_additional(ctx, neighbour, &Command { op }, &mut applied)?;
-        }
         self.apply_to_additional(ctx, id, command, &mut applied)?;
         Ok(applied)
     }
@@ -92,10 +87,8 @@ impl Tailnets {
             applied.outcome.result = Some(outcome::Result::Refusal(tailnet_not_found(id)));
             return Ok(());
         };
-        let is_foreign = |key: &NodeKey| {
-            self.holders(&Locator::Node(*key)).any(|tailnet| tailnet.id() != id)
-                && !is_planted(Bug::ForeignKeyAccepted)
-        };
+        let is_foreign =
+            |key: &NodeKey| self.holders(&Locator::Node(*key)).any(|tailnet| tailnet.id() != id);
         let own = state.apply_beside(ctx, command, &is_foreign)?;
         self.set(id, Some(state));
         applied.outcome = own.outcome;

@@ -1,6 +1,5 @@
 //! Indexes over the additional tailnets, so that no request and no task passes over all of them.
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_state::{Locator, State};
 use hydrascale_types::{TailnetId, Timestamp};
 use imbl::OrdSet;
@@ -25,7 +24,7 @@ impl Index {
         for locator in new.changed_locators(old) {
             if new.has(&locator) {
                 self.locators.insert((locator, id));
-            } else if new.tailnet().is_some() || !is_planted(Bug::LocatorsKept) {
+            } else {
                 self.locators.remove(&(locator, id));
             }
         }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use hydrascale_machine::{Bug, Row, RowWrite, is_planted};
+use hydrascale_machine::{Row, RowWrite};
 use hydrascale_state::{self as state, LoadError, State};
 use hydrascale_types::TailnetId;
 
@@ -28,7 +28,6 @@ fn row_in(id: TailnetId, Row { key, value }: Row) -> Row {
 pub(super) fn in_tailnet(id: TailnetId, write: RowWrite) -> RowWrite {
     match write {
         RowWrite::Put(row) => RowWrite::Put(row_in(id, row)),
-        RowWrite::Delete(_) if is_planted(Bug::DeletionInFirstTailnet) => write,
         RowWrite::Delete(key) => RowWrite::Delete(key_in(id, key)),
     }
 }

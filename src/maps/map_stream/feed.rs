@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_cluster::{Applied, AppliedChange, Cluster};
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_net::cpu_share::CpuShare;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_net::tasks::joined;
@@ -249,9 +248,7 @@ impl Batcher {
                         self.batch.changed_at = Some(Instant::now());
                         self.batch.change.merge(change.clone());
                     }
-                    AppliedChange::Reset => {
-                        self.batch.reset |= !is_planted(Bug::NoResetAfterSnapshot)
-                    }
+                    AppliedChange::Reset => self.batch.reset = true,
                 }
                 self.committed = (applied.index, Arc::clone(&applied.state));
                 true

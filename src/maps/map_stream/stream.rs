@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_netmap::{
     DeltaFrames, Encoding, NetmapConfig, NetmapInput, encode, logout_message, rebuild_message,
 };
@@ -153,7 +152,7 @@ impl MapStream {
             message.tka_info = Some(TkaInfo::DISABLED);
             peers.clear();
         }
-        if peers.is_empty() && !is_planted(Bug::LastPeersKept) {
+        if peers.is_empty() {
             // An empty peer list removes no peers: removed peers must be listed.
             message.peers_removed = self.sent_peers();
         }

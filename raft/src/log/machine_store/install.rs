@@ -8,7 +8,6 @@
 use std::io;
 use std::time::Instant;
 
-use hydrascale_machine::{Bug, is_planted};
 use prost::Message;
 
 use crate::fatal::IoErrorHandler;
@@ -65,10 +64,8 @@ fn check_and_install(
         .meta();
     let mut batch = WriteBatch::new();
     batch.put(Table::Meta, meta::INSTALLING, file.name());
-    if !is_planted(Bug::InstallMarkerNotStored) {
-        engine.write(batch)?;
-        engine.sync()?;
-    }
+    engine.write(batch)?;
+    engine.sync()?;
     replace_tables(engine, snapshots, &SnapshotFile::new(file.path().to_owned(), meta))
 }
 

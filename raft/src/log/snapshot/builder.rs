@@ -4,7 +4,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
-use hydrascale_machine::{Bug, is_planted};
 use openraft::RaftSnapshotBuilder;
 use openraft::alias::SnapshotOf;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -42,23 +41,19 @@ impl SnapshotBuilder {
     /// not in the snapshot. Position and rows come from the same view.
     async fn start(store: Arc<SnapshotStore>, turn: Option<OwnedSemaphorePermit>) -> Self {
         let (frozen, view_frozen) = oneshot::channel();
-        let planted = is_planted(Bug::SnapshotMetaRace).then(|| position(store.engine()));
         let task = blocking::run(move || {
             let _turn = turn;
             let view = store.engine().view();
             // An error means that the caller of `start` was dropped.
             let _ = frozen.send(());
-            let position = planted.unwrap_or_else(|| position(&*view));
-            let built = position.and_then(|position| build_at(&store, &*view, position));
+            let built = position(&*view).and_then(|position| build_at(&store, &*view, position));
             if built.is_ok() {
                 store.counters.snapshots_built.add_one();
             }
             built
         });
-        if !is_planted(Bug::SnapshotMetaRace) {
-            // An error means that the task panicked, which is reported when it is joined.
-            let _ = view_frozen.await;
-        }
+        // An error means that the task panicked, which is reported when it is joined.
+        let _ = view_frozen.await;
         Self { task: Some(task) }
     }
 }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::raft::v1::{ReadIndexRequest, read_index_reply};
 use openraft::ReadPolicy;
 use openraft::errors::{LinearizableReadError, RaftError};
@@ -80,9 +79,6 @@ impl Core {
 
     /// Confirms this replica's leadership with a quorum.
     pub(crate) async fn read_index_here(&self, timeout: Duration) -> ReadIndexResult {
-        if is_planted(Bug::StaleLease) && self.leader() == Some(self.id()) {
-            return ReadIndexResult::Index(*self.applied.borrow());
-        }
         // The confirmation would be a heartbeat.
         if self.is_quiet.load(Ordering::Relaxed) {
             return ReadIndexResult::Unavailable("the leader reaches no majority".to_owned());

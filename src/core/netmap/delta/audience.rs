@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_state::NodeChange;
 use hydrascale_types::{NodeId, UserId};
 
@@ -78,8 +77,7 @@ impl Delta {
 
     /// Returns the nodes for which a result of the policy may differ; `None` for all nodes.
     fn audience_of_policy(&self) -> Option<Vec<NodeId>> {
-        let is_omitted = is_planted(Bug::RuleAudienceOmitted) && self.change.policy;
-        match self.difference.as_ref().filter(|_| !is_omitted) {
+        match &self.difference {
             Some(difference) => Some(difference.audience()?.iter().copied().collect()),
             None => Some(Vec::new()),
         }
@@ -94,17 +92,12 @@ impl Delta {
             .iter()
             .filter(|(id, node_change)| is_shown(node_change, after.state.is_online(**id)));
         let mut nodes = BTreeSet::from_iter(changed.map(|(id, _)| *id));
-        if !is_planted(Bug::UserViewersOmitted) {
-            nodes.extend(self.nodes_of(&change.users));
-        }
+        nodes.extend(self.nodes_of(&change.users));
         if change.policy || before.connectors != after.connectors {
             nodes.extend(before.connectors.nodes().chain(after.connectors.nodes()));
         }
         if change.services || !Arc::ptr_eq(&before.services, &after.services) {
             nodes.extend(before.services.hosts().chain(after.services.hosts()));
-        }
-        if is_planted(Bug::ServiceViewersOmitted) {
-            nodes.retain(|id| !before.services.has_host(*id) && !after.services.has_host(*id));
         }
         nodes
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hydrascale_machine::{Bug, RowWrite, is_planted};
+use hydrascale_machine::RowWrite;
 use hydrascale_proto::state::v1::{Refusal, RefusalCode};
 use hydrascale_types::{NodeId, NodeKey, RegionId, Timestamp, UserId};
 
@@ -114,9 +114,7 @@ impl<'a> Txn<'a> {
     pub(crate) fn roll_back(&mut self, to: Savepoint) {
         self.state.0 = to.state;
         self.set_time = to.set_time;
-        if !is_planted(Bug::RefusalKeepsWrites) {
-            self.writes.truncate(to.writes);
-        }
+        self.writes.truncate(to.writes);
         self.change = to.change;
     }
 
@@ -150,7 +148,7 @@ impl<'a> Txn<'a> {
         self.touch(|| Entity::User(user.id));
         let old = self.state.user(user.id).cloned();
         self.reserve_names_of_user(old.as_deref(), Some(&user));
-        if user.is_suspended() && !is_planted(Bug::AccessOutlastsSuspension) {
+        if user.is_suspended() {
             user.revoke_access(self.now(), |_| true);
         }
         let rights = |user: &User| Rights::of_role(user.role);

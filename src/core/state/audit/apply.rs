@@ -1,6 +1,5 @@
 //! Recording of changes and refused attempts in the audit log, and deletion of old records.
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{
     AuditChange, AuditEntry, AuditRow, Done, RecordAudit, Refusal, TrimAudit,
 };
@@ -50,9 +49,6 @@ impl Txn<'_> {
             entry.target = format!("{kind} {}", result.id);
         }
         let (changes, has_more_changes) = describe_changes(before, &self.state, &self.change);
-        if is_planted(Bug::AuditRecordLost) && changes.is_empty() {
-            return Ok(result);
-        }
         let record = AuditRow { changes, has_more_changes, is_of_joins, ..AuditRow::default() };
         self.append_record(entry, record)?;
         Ok(result)

@@ -97,7 +97,8 @@ mod tests {
         let pool = Pool::v4("100.64.0.0/24".parse().unwrap());
         for count in 10_000..10_300 {
             let cursor = state.skip_addresses(pool, None, count).unwrap();
-            assert!((62..127).contains(&pool.position_of(cursor).unwrap()));
+            let expected = IpAddr::from([100, 64, 0, 63])..IpAddr::from([100, 64, 0, 128]);
+            assert!(expected.contains(&cursor), "{cursor}");
         }
     }
 }

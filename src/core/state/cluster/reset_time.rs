@@ -6,7 +6,6 @@
 
 use std::time::Duration;
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{CliLoginRow, OauthTokenRow, ResetTime, SignInRow};
 use hydrascale_types::Timestamp;
 
@@ -201,10 +200,6 @@ impl Txn<'_> {
         for key in self.state.api_keys.clone().values() {
             let (created_at, expires_at) =
                 step.key(key.created_at, key.expires_at, key.expired_on_request);
-            if is_planted(Bug::RevocationUndone) {
-                self.put(ApiKey { expired_on_request: false, ..(**key).clone() });
-                continue;
-            }
             self.put(ApiKey {
                 created_at,
                 expires_at,

@@ -9,7 +9,6 @@ pub(crate) mod apply;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::CreatorRow;
 use hydrascale_types::{Finding, FindingCode, Timestamp, UserId};
 use imbl::OrdMap;
@@ -128,12 +127,8 @@ impl State {
 
     /// Returns the entities that exist and descend from this one, the nearest first.
     pub fn descendants(&self, entity: &Entity) -> Vec<Entity> {
-        let text = entity.to_string();
-        let rows: Vec<_> = match is_planted(Bug::GrandchildrenSurvive) {
-            true => self.creators.children(&text).collect(),
-            false => self.creators.below(entity).into_iter().skip(1).collect(),
-        };
-        let entities = rows.into_iter().filter_map(|row| row.entity.parse().ok());
+        let rows = self.creators.below(entity).into_iter().skip(1);
+        let entities = rows.filter_map(|row| row.entity.parse().ok());
         entities.filter(|candidate| self.name_of(candidate).is_some()).collect()
     }
 
@@ -212,9 +207,7 @@ impl State {
     /// Returns true if a pre-auth key admits no node at present because of a user. A key without
     /// tags acts as its user, so it also stops while the identity provider does not confirm the user.
     pub fn is_key_stopped(&self, key: &PreAuthKey) -> bool {
-        let person = self
-            .person_of(&Entity::AuthKey(key.id))
-            .filter(|_| !is_planted(Bug::TaggedKeysOfOffboardedUser));
+        let person = self.person_of(&Entity::AuthKey(key.id));
         let user = key.user_id.filter(|_| !key.is_tagged()).and_then(|id| self.user(id));
         user.is_some_and(|user| !user.is_confirmed())
             || person.into_iter().chain(key.user_id).any(|user_id| self.has_left(user_id))

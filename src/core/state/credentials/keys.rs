@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{
     CreateApiKey, CreatePreAuthKey, DeleteApiKey, DeletePreAuthKey, ExpireApiKey, ExpirePreAuthKey,
     Interface, RecordApiKeyUses, RedeemSignInLink, Refusal, RefusalCode,
@@ -55,10 +54,6 @@ impl Txn<'_> {
             .and_then(|id| self.state.user(id));
         let requests_no_tags =
             tags.is_empty() && person.is_some_and(|person| !person.owns_all_tags());
-        if is_planted(Bug::IdReused) {
-            let greatest = self.state.pre_auth_keys().last().map_or(0, |key| key.id);
-            self.with_tailnet(|tailnet| tailnet.last_pre_auth_key_id = greatest)?;
-        }
         let id = self.with_tailnet(|tailnet| {
             tailnet.last_pre_auth_key_id += 1;
             tailnet.last_pre_auth_key_id
@@ -149,9 +144,7 @@ impl Txn<'_> {
         (max, source): LifetimeLimit,
         expires_at: Option<Timestamp>,
     ) -> Result<(), Refusal> {
-        if expires_at.is_none_or(|at| at > self.now().saturating_add(max))
-            && !is_planted(Bug::LifetimeNotLimited)
-        {
+        if expires_at.is_none_or(|at| at > self.now().saturating_add(max)) {
             return Err(invalid(reason::lifetime_too_long(lifetime_text(max), source)));
         }
         Ok(())

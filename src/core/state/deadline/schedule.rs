@@ -1,6 +1,5 @@
 //! Computation of the deadlines of rows, after each change of a row.
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_types::{NodeId, Timestamp};
 
 use super::Deadline;
@@ -96,9 +95,6 @@ impl State {
     }
 
     fn login_end(&self, login: &PendingLogin) -> Option<Timestamp> {
-        if is_planted(Bug::LoginNeverRemoved) && login.rejected {
-            return None;
-        }
         Some(login.created_at.saturating_add(self.settings()?.login_ttl))
     }
 }

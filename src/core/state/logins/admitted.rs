@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{Refusal, RefusalCode};
 use hydrascale_types::{NodeId, Timestamp, UserId};
 
@@ -90,10 +89,6 @@ impl Txn<'_> {
 
     fn use_key(&mut self, key: Option<&PreAuthKey>) {
         if let Some(key) = key.filter(|key| !key.reusable && !key.used) {
-            let has_key = |node: &Arc<Node>| node.pre_auth_key_id == Some(key.id);
-            if is_planted(Bug::KeyUsedTooLate) && !self.state.nodes().any(has_key) {
-                return;
-            }
             self.put(PreAuthKey { used: true, ended_at: Some(self.now()), ..key.clone() });
         }
     }
@@ -135,9 +130,6 @@ impl Txn<'_> {
             },
             ..old.clone()
         };
-        if is_planted(Bug::ScheduledExpiryCleared) {
-            node.scheduled_expiry = None;
-        }
         self.record_admission(node.id, credential);
         self.replace_hostinfo(&mut node, registration.hostinfo_json)?;
         self.replace_localhost(&mut node);

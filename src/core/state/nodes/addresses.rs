@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{Refusal, RefusalCode, SetNodeIpv4};
 use hydrascale_types::NodeId;
 use ipnet::IpNet;
@@ -100,9 +99,6 @@ impl Txn<'_> {
         order: Order,
         entropy: u64,
     ) -> Result<Option<IpAddr>, Refusal> {
-        if is_planted(Bug::AddressByProposer) {
-            return Ok(pool.at(entropy));
-        }
         let used = &self.state.index.node_by_ip;
         let first = if order == Order::Random || self.settings()?.random_allocation {
             pool.random(entropy, used)

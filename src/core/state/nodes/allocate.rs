@@ -94,20 +94,9 @@ impl Pool {
         self.first_free(self.first + u128::from_le_bytes(place) % size, used)
     }
 
-    /// Returns the address at a position of the pool, free or not; positions wrap around.
-    pub(crate) fn at(&self, place: u64) -> Option<IpAddr> {
-        let size = self.last.checked_sub(self.first)?.saturating_add(1);
-        (self.address)(self.first + u128::from(place) % size)
-    }
-
     /// Returns true if a node can get this address, which is of the pool's family.
     pub(crate) fn offers(&self, ip: IpAddr) -> bool {
         (self.first..=self.last).contains(&number(ip)) && reserved_end(number(ip)).is_none()
-    }
-
-    /// Returns the position of an address in the pool.
-    pub(crate) fn position_of(&self, ip: IpAddr) -> Option<u64> {
-        u64::try_from(number(ip).checked_sub(self.first)?).ok()
     }
 
     /// Returns the first free address from `start` on, wrapping around once.

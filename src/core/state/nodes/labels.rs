@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::Refusal;
 
 use crate::apply::result::invalid;
@@ -47,7 +46,7 @@ impl Txn<'_> {
                 // The row of an imported or older node does not say who chose its label, and from
                 // now on the label may look derived.
                 node.name_is_chosen |= names::is_derived(&node.given_name, new);
-            } else if !node.name_is_chosen || is_planted(Bug::RenameUndone) {
+            } else if !node.name_is_chosen {
                 node.given_name = self.free_label(&hostname, device_model, node);
             }
         }

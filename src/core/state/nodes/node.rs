@@ -4,7 +4,6 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{self, RegisterMethod};
 use hydrascale_types::{DiscoKey, MachineKey, NodeId, NodeKey, RegionId, Timestamp, UserId};
 use ipnet::IpNet;
@@ -227,7 +226,7 @@ impl Change {
             (None, Some(_)) => self.node(*id, NodeChange::ADDED),
             (Some(old), Some(new)) => {
                 self.node(*id, NodeChange::between(old, new));
-                if old.node_key != new.node_key && !is_planted(Bug::ChangeOmitsKey) {
+                if old.node_key != new.node_key {
                     self.retired_node_keys.insert(old.node_key);
                 }
             }

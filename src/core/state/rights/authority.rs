@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::caller::Credential;
 use hydrascale_proto::state::v1::{OauthClientRow, OauthTokenRow, TagGrant};
 use hydrascale_types::UserId;
@@ -151,12 +150,7 @@ impl Authority {
     pub(crate) fn over_own_nodes(&self) -> Option<Self> {
         let user = Some(self.person()?);
         let own = Self::of_owner(user, []);
-        Some(Self {
-            rights: Rights::write(Area::Devices),
-            user,
-            users: own.users.filter(|_| !is_planted(Bug::MemberNotLimited)),
-            ..own
-        })
+        Some(Self { rights: Rights::write(Area::Devices), user, ..own })
     }
 
     fn of_client(client: &OauthClientRow) -> Self {
@@ -251,11 +245,11 @@ impl Authority {
         }
         let changes_owned = rights.writes_any(Area::has_owners);
         let drops_limit = self.is_limited() && users.is_none();
-        if drops_limit && changes_owned && !is_planted(Bug::LimitNotInherited) {
+        if drops_limit && changes_owned {
             return Some(reason::caller_is_limited(self.limit_text()));
         }
         let missing = match tags {
-            _ if self.tags.is_none() || is_planted(Bug::TagsNotCompared) => None,
+            _ if self.tags.is_none() => None,
             Some(tags) => tags.iter().find(|tag| !self.has_tag(tag)).map(String::as_str),
             None => changes_owned.then_some("all tags"),
         };
@@ -273,7 +267,7 @@ impl Authority {
         match &self.users {
             Some(users) if users.contains(&id) => None,
             Some(_) => Some(reason::limit_excludes(format_args!("user {id}"), self.limit_text())),
-            None if self.user == Some(id) || is_planted(Bug::RoleNotCompared) => None,
+            None if self.user == Some(id) => None,
             None => self.lack_of_role(state.user(id)?.role),
         }
     }

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::caller::Credential;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, Interface, Refusal, RefusalCode};
@@ -142,11 +141,7 @@ impl Caller {
             Entity::User(id) if leaves_behind && self.comes_from(*id, before) => {
                 Some(reason::caller_leaves_itself())
             }
-            Entity::User(id)
-                if before.has_left(*id)
-                    && self.comes_from(*id, before)
-                    && !is_planted(Bug::OffboardedUserRestored) =>
-            {
+            Entity::User(id) if before.has_left(*id) && self.comes_from(*id, before) => {
                 Some(reason::caller_from_leaver(id))
             }
             Entity::User(id) => {

@@ -1,6 +1,5 @@
 //! Decisions of administrators, which a credential that is limited to users or tags cannot undo.
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_types::NodeId;
 use ipnet::IpNet;
@@ -43,8 +42,7 @@ fn approved_again(old: &Node, new: &Node) -> Option<IpNet> {
     let is_new = |route: &&IpNet| old.approved_routes.binary_search(route).is_err();
     let gained = Vec::from_iter(new.approved_routes.iter().filter(is_new).copied());
     let mut withdrawn = old.withdrawn_routes.iter().copied();
-    let found = withdrawn.find(|route| gained.iter().any(|approved| overlaps(*approved, *route)));
-    found.filter(|_| !is_planted(Bug::WithdrawalUndone))
+    withdrawn.find(|route| gained.iter().any(|approved| overlaps(*approved, *route)))
 }
 
 /// Checks the services that an operation has changed or names: their tags, and the refusals of
@@ -74,9 +72,7 @@ pub(crate) fn check_services(
             old.iter().flat_map(|service| &service.decisions).filter(|decision| !*decision.1);
         let mut undone = refused
             .filter(|(id, _)| new.and_then(|service| service.decisions.get(id)) != Some(&false));
-        if let Some((id, _)) = undone.next().filter(|_| caller.is_limited())
-            && !is_planted(Bug::RefusalUndone)
-        {
+        if let Some((id, _)) = undone.next().filter(|_| caller.is_limited()) {
             return Err(reason::limit_keeps_refusal(id, name));
         }
     }

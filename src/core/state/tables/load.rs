@@ -2,7 +2,7 @@
 //! were written by apply, so an invalid row means damage or a program that is too old: the replica
 //! stops.
 
-use hydrascale_machine::{Bug, Row, is_planted};
+use hydrascale_machine::Row;
 
 use super::load_error::{LoadError, hex};
 use super::{Loadable, Record, Table};
@@ -68,10 +68,7 @@ impl Loader {
     }
 
     /// Returns the state after the last row.
-    pub fn finish(mut self) -> State {
-        if is_planted(Bug::IndexNotRebuilt) {
-            self.state.index.oauth_tokens_by_client = Default::default();
-        }
+    pub fn finish(self) -> State {
         self.state
     }
 }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{self, Refusal, ReserveNames, ResetTime, TailnetEntry};
 use hydrascale_types::Timestamp;
 
@@ -38,8 +37,7 @@ impl Txn<'_> {
         if let Some(entry) = self.state.entry().filter(|_| self.state.tailnet.is_none()) {
             self.init_additional_tailnet(&Arc::clone(entry), first)?;
         }
-        if before.is_closed() != self.state.is_closed() && !is_planted(Bug::ClosedTailnetKeepsNodes)
-        {
+        if before.is_closed() != self.state.is_closed() {
             // Each node gets the authorization that follows from the entry.
             for node in self.state.nodes.clone().values() {
                 self.put_node((**node).clone());
@@ -63,10 +61,7 @@ impl Txn<'_> {
         let material = [&of_first[..], &id.0.to_be_bytes()].concat();
         // Stored hashes depend on the exact text of this context.
         let pepper = blake3::derive_key("hydrascale pepper of a further tailnet", &material);
-        let mut tailnet = Tailnet::new(id, settings_of(entry)?, pepper);
-        if is_planted(Bug::IdsShared) {
-            tailnet.last_node_id = first.last_ids().node;
-        }
+        let tailnet = Tailnet::new(id, settings_of(entry)?, pepper);
         self.put_tailnet(tailnet);
         self.reserve_names(&ReserveNames {
             base_domain: entry.base_domain.clone(),

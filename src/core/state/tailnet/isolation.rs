@@ -1,6 +1,5 @@
 //! Rules that keep each tailnet to its share of the cluster. Every operation passes them.
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Refusal, RefusalCode};
 
@@ -63,7 +62,7 @@ pub(crate) fn check_operation(state: &State, op: &Op) -> Result<(), Refusal> {
     if Phase::of(op) == Phase::Open && state.is_closed() {
         return Err(forbidden(reason::tailnet_closed()));
     }
-    match Place::of(op) == Place::Cluster && !is_planted(Bug::TailnetRunsClusterCommands) {
+    match Place::of(op) == Place::Cluster {
         true => Err(forbidden(reason::command_of_cluster())),
         false => Ok(()),
     }

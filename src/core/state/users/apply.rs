@@ -1,6 +1,5 @@
 //! Users: create, rename, change the role and delete.
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{
     CreateUser, DestroyUser, Refusal, RefusalCode, RenameUser, SetUserRole,
 };
@@ -12,7 +11,6 @@ use crate::{Entity, PreAuthKey, User, UserRole, names, reason};
 
 impl Txn<'_> {
     pub(crate) fn create_user(&mut self, op: &CreateUser) -> OpResult {
-        assert!(!(is_planted(Bug::ApplyPanics) && op.name == "poison"), "planted bug");
         check_texts([&op.display_name, &op.email, &op.picture_url, &op.provider_id])?;
         match op.provider.as_str() {
             "" if !op.provider_id.is_empty() => {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{
     ConfirmSecret, DecideServiceHost, DeleteNode, DeleteOauthClient, DeleteWebhook, ExpireApiKey,
     ExpirePreAuthKey, OffboardUser, Refusal, RefusalCode, RevokeNodeApproval, RevokeStolen,
@@ -198,7 +197,7 @@ impl Txn<'_> {
 fn is_kept(op: &OffboardUser, entity: &Entity, kind: &str) -> Option<bool> {
     let mut texts = vec![entity.to_string(), kind.to_owned()];
     let needs_own = kind == USER_NODE && op.hand_over.iter().any(|listed| listed == entity.kind());
-    if !needs_own || is_planted(Bug::UserNodeKept) {
+    if !needs_own {
         texts.extend([entity.kind().to_owned(), ALL.to_owned()]);
     }
     texts.iter().find_map(|text| {

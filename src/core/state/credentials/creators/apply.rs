@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use hydrascale_machine::{Bug, RowWrite, is_planted};
+use hydrascale_machine::RowWrite;
 use hydrascale_proto::state::v1::{CreatorRow, RecordJoinToken};
 use hydrascale_types::{NodeId, Timestamp, UserId};
 
@@ -27,10 +27,7 @@ impl Txn<'_> {
     pub(crate) fn record_grant(&mut self, node: NodeId, approval: Approval) {
         let is_identity = approval == Approval::Identity;
         let approval = Entity::Approval(node, approval);
-        let is_held = match is_identity {
-            true => !is_planted(Bug::IdentityForgotten),
-            false => self.exists(&approval),
-        };
+        let is_held = is_identity || self.exists(&approval);
         if self.caller_entity().is_some() && is_held {
             self.record_creation(&approval, None);
         }
@@ -71,7 +68,7 @@ impl Txn<'_> {
         if let Some(creator) = creator {
             self.ensure_creation(creator);
         }
-        let is_new = matches!(entity, Entity::Node(_)) || is_planted(Bug::EarlierGrantForgotten);
+        let is_new = matches!(entity, Entity::Node(_));
         let former = self.state.creation(entity).filter(|_| !is_new);
         let caller = self.caller.as_ref().filter(|_| creator.is_none());
         self.put_parents(CreatorRow {

@@ -2,7 +2,6 @@
 //! not part of a change.
 
 use bytes::Bytes;
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{
     CreateOauthClient, CreateOauthToken, DeleteOauthClient, OauthClientRow, OauthTokenRow, Refusal,
     RefusalCode, RotateClientSecret, Trust, UpdateOauthClient,
@@ -82,9 +81,7 @@ impl Txn<'_> {
             ..client
         });
         let versions = old.zip(Authority::of_entity(&self.state, &entity));
-        if versions.is_some_and(|(old, new)| old.lack(&new, &self.state).is_some())
-            && !is_planted(Bug::WideningForgotten)
-        {
+        if versions.is_some_and(|(old, new)| old.lack(&new, &self.state).is_some()) {
             self.record_contribution(&entity);
         }
         Ok(done(0))
@@ -110,7 +107,7 @@ impl Txn<'_> {
 
     pub(crate) fn delete_oauth_client(&mut self, op: &DeleteOauthClient) -> OpResult {
         self.existing_oauth_client(&op.id)?;
-        self.trim_oauth_tokens(&op.id, usize::from(is_planted(Bug::TokenOutlivesClient)));
+        self.trim_oauth_tokens(&op.id, 0);
         self.delete::<OauthClientRow>(op.id.clone());
         Ok(done(0))
     }

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{
     Holder, PolicyReferences, PolicyReferencesRow, Refusal, RefusalCode, ReleaseName,
     ReservationRow, SetPolicyReferences,
@@ -92,8 +91,7 @@ impl Txn<'_> {
     /// Returns true if the allocator must skip an address that no node has.
     pub(crate) fn is_address_kept(&self, address: IpAddr) -> bool {
         let is_open = || self.state.is_open_to(&Name::Address(address), Holder::default);
-        self.state.services.with_address(address).is_some()
-            || !is_planted(Bug::NamedAddressAllocated) && !is_open()
+        self.state.services.with_address(address).is_some() || !is_open()
     }
 
     /// Reserves the addresses and the label that a node loses if something refers to them, and its
@@ -185,7 +183,7 @@ impl Txn<'_> {
         let name = name.to_string();
         let holder = Some(holder);
         let old = self.state.registry.reservations.get(&name);
-        if old.is_some_and(|old| old.holder == holder) || is_planted(Bug::FreedNameNotReserved) {
+        if old.is_some_and(|old| old.holder == holder) {
             return;
         }
         if old.is_none() && self.state.registry.reservations.len() >= RESERVATIONS_MAX {

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use hydrascale_machine::{Bug, is_planted};
 use hydrascale_proto::state::v1::{
     AccessRequest, AccessState, DecideAccess, GrantAccess, MatchedSelectors, Refusal, RefusalCode,
     RequestAccess, RequestableGroup,
@@ -156,7 +155,7 @@ impl Txn<'_> {
     fn activate(&mut self, mut user: User, id: u64, group: &RequestableGroup) -> OpResult {
         let is_own =
             (self.caller.as_ref()).is_some_and(|caller| caller.comes_from(user.id, &self.state));
-        if is_own && !is_planted(Bug::OwnRequestApproved) {
+        if is_own {
             return Err(forbidden(reason::caller_approves_itself()));
         }
         self.check_not_suspended(Some(user.id))?;
