@@ -333,11 +333,11 @@ pub enum Fatal {
     Level(LevelError),
     /// The data directory lacks writes that another replica has seen it make.
     #[error(
-        "the data folder of replica {replica} went back in time: it is an older copy, such as a \
+        "the data directory of replica {replica} went back in time: it is an older copy, such as a \
          restored snapshot of a disk or a virtual machine, or another process uses a copy of it. \
-         It has lost writes that it acknowledged and will not start again. Run `cluster replace \
-         {replica}` on another replica, empty the folder, and join with the token that the command \
-         prints"
+         It has lost writes that it acknowledged and will not start again. Run \
+         `cluster replace {replica}` on another replica, empty the directory, and join with the \
+         token that the command prints"
     )]
     WentBack {
         /// Replica that the directory belongs to.

@@ -213,7 +213,7 @@ async fn a_recovery_with_a_damaged_note_moves_nothing_and_names_the_correction()
         fs::write(&note, invalid).unwrap();
         let refused = go_on_alone(&config).unwrap_err();
         let text = hydrascale_runtime::chain(&refused);
-        assert!(text.contains("write the name of a new folder"), "{text}");
+        assert!(text.contains("write the name of a new directory"), "{text}");
         assert!(
             config.data_dir.join("db").exists() && !config.data_dir.join("identity.json").exists()
         );

@@ -55,7 +55,7 @@ fn no_identity(dir: &DataDir) -> StartError {
     if !path.join(DATABASE_DIR).join("CURRENT").exists() {
         return StartError::NoIdentity { path };
     }
-    let reason = "it has a store, but identity.json is missing. Keep the folder. If `cluster recover` \
+    let reason = "it has a store, but identity.json is missing. Keep the directory. If `cluster recover` \
                   was interrupted, run it again; otherwise put that file back from a copy, replace \
                   this replica (`cluster replace` on another one), or restore a backup";
     StartError::ForeignDir { path, reason: reason.to_owned() }

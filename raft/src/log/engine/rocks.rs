@@ -33,7 +33,8 @@ pub(crate) struct RocksEngine {
 impl RocksEngine {
     /// Opens the database in `path`. Creates the database and its tables if they are missing.
     pub(crate) fn open(path: &Path) -> Result<Self, EngineError> {
-        fs::create_dir_all(path).map_err(|error| EngineError::new("create its folder", error))?;
+        fs::create_dir_all(path)
+            .map_err(|error| EngineError::new("create its directory", error))?;
         let (lock, synced, tears) = lock_and_check(path)?;
         tears.iter().try_for_each(Tear::cut)?;
         synced.establish()?;

@@ -86,7 +86,7 @@ fn build_at(
     };
     let began = Instant::now();
     std::fs::create_dir_all(store.dir())
-        .map_err(SnapshotError::io("create the snapshot folder"))?;
+        .map_err(SnapshotError::io("create the snapshot directory"))?;
     let temp = TempFile::new(store.dir(), "tmp");
     let mut writer = SnapshotWriter::new(temp.writer()?, &header)?;
     for table in TABLES {

@@ -36,7 +36,7 @@ impl SnapshotStore {
         levels: Levels,
         counters: Arc<Counters>,
     ) -> Result<Self, SnapshotError> {
-        fs::create_dir_all(&dir).map_err(SnapshotError::io("create the snapshot folder"))?;
+        fs::create_dir_all(&dir).map_err(SnapshotError::io("create the snapshot directory"))?;
         Ok(Self {
             engine,
             dir,
@@ -175,11 +175,11 @@ impl SnapshotStore {
         current: Option<&SnapshotFile>,
         all: bool,
     ) -> Result<(), SnapshotError> {
-        let list = SnapshotError::io("list the snapshot folder");
+        let list = SnapshotError::io("list the snapshot directory");
         let current = current.map(SnapshotFile::name);
         let mut older = Vec::new();
         for entry in fs::read_dir(&self.dir).map_err(list)? {
-            let entry = entry.map_err(SnapshotError::io("list the snapshot folder"))?;
+            let entry = entry.map_err(SnapshotError::io("list the snapshot directory"))?;
             let name = entry.file_name().to_string_lossy().into_owned();
             // File names sort by position in the log.
             let is_older = current.as_ref().is_some_and(|current| name < *current);
@@ -238,7 +238,7 @@ impl TempFile {
         fs::rename(&self.path, &path).map_err(SnapshotError::io("rename the snapshot"))?;
         self.published = true;
         let dir = File::open(&store.dir).and_then(|dir| dir.sync_all());
-        dir.map_err(SnapshotError::io("sync the snapshot folder"))?;
+        dir.map_err(SnapshotError::io("sync the snapshot directory"))?;
         Ok(SnapshotFile::new(path, meta))
     }
 }

@@ -22,7 +22,7 @@ pub(super) const FORMAT: u32 = 1;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum OpenError {
     /// The directory cannot be created.
-    #[error("cannot use data folder {}", dir.display())]
+    #[error("cannot use data directory {}", dir.display())]
     DataDir {
         /// Path of the directory.
         dir: PathBuf,
@@ -31,16 +31,16 @@ pub(crate) enum OpenError {
         source: io::Error,
     },
     /// The database cannot be opened or read; another process may have it open.
-    #[error("cannot open or read the database of the data folder")]
+    #[error("cannot open or read the database of the data directory")]
     Engine(#[from] EngineError),
     /// A version with another database layout wrote the directory.
-    #[error("data folder has format {found}, this version reads format {}", FORMAT)]
+    #[error("data directory has format {found}, this version reads format {}", FORMAT)]
     Format {
         /// Format of the directory.
         found: u32,
     },
     /// The directory belongs to another cluster.
-    #[error("data folder belongs to cluster {found}, not to cluster {expected}")]
+    #[error("data directory belongs to cluster {found}, not to cluster {expected}")]
     WrongCluster {
         /// Cluster of the directory.
         found: String,
@@ -51,10 +51,10 @@ pub(crate) enum OpenError {
     #[error("{0}")]
     Refused(String),
     /// A row is damaged.
-    #[error("damaged row in the data folder")]
+    #[error("damaged row in the data directory")]
     Codec(#[from] CodecError),
     /// The log has a gap that no snapshot covers.
-    #[error("log has entry {found} where entry {expected} must be: the data folder is damaged")]
+    #[error("log has entry {found} where entry {expected} must be: the data directory is damaged")]
     LogGap {
         /// Index of the missing entry.
         expected: u64,
@@ -62,7 +62,7 @@ pub(crate) enum OpenError {
         found: u64,
     },
     /// The log ends before the last committed or applied entry.
-    #[error("log ends at {last} but entry {known} was {what}: the data folder is damaged")]
+    #[error("log ends at {last} but entry {known} was {what}: the data directory is damaged")]
     LogShort {
         /// Last index of the log.
         last: u64,
@@ -81,7 +81,7 @@ pub(crate) enum OpenError {
     #[error("cannot finish an interrupted snapshot install")]
     Install(#[from] InstallError),
     /// The snapshot directory cannot be used.
-    #[error("cannot use the snapshot folder")]
+    #[error("cannot use the snapshot directory")]
     Snapshots(#[from] SnapshotError),
     /// The applied state cannot be loaded.
     #[error("cannot load the applied state")]

@@ -110,11 +110,11 @@ fn a_directory_of_another_cluster_or_format_is_refused() {
     let mut config = StorageConfig::new(dir.path());
     config.cluster_id = Some("c2".to_owned());
     let error = try_open(engine.clone(), &config).unwrap_err();
-    assert_eq!(error.to_string(), "data folder belongs to cluster c1, not to cluster c2");
+    assert_eq!(error.to_string(), "data directory belongs to cluster c1, not to cluster c2");
     put(&*engine, meta::FORMAT, 7_u32.to_le_bytes().to_vec());
     config.cluster_id = None;
     let error = try_open(engine.clone(), &config).unwrap_err();
-    assert_eq!(error.to_string(), "data folder has format 7, this version reads format 1");
+    assert_eq!(error.to_string(), "data directory has format 7, this version reads format 1");
     put(&*engine, meta::FORMAT, vec![1]);
     assert!(matches!(try_open(engine, &config), Err(OpenError::Format { found: 0 })));
     let unmarked = Arc::new(SimEngine::default());

@@ -71,9 +71,10 @@ impl Core {
     async fn halt(&self, index: u64) {
         let id = self.id();
         let reason = format!(
-            "the state of replica {id} differs from the state of a majority of the replicas at log index \
-             {index}, so it has stopped serving. Keep a copy of its data folder, which may contain \
-             changes that the others have lost; then run `cluster replace {id}` on another replica"
+            "the state of replica {id} differs from the state of a majority of the replicas at log \
+             index {index}, so it has stopped serving. Keep a copy of its data directory, which \
+             may contain changes that the others have lost; then run `cluster replace {id}` on \
+             another replica"
         );
         if self.divergence.halted.set(reason.clone()).is_err() {
             return;

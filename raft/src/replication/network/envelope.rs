@@ -196,12 +196,12 @@ impl fmt::Display for Refusal {
                 )
             }
             Self::OtherStart => f.write_str("another start of the sending replica was seen last"),
-            Self::WentBack => f.write_str("the data folder of this replica went back in time"),
+            Self::WentBack => f.write_str("the data directory of this replica went back in time"),
             Self::Removed { replica } => {
                 write!(
                     f,
-                    "the cluster permanently removed replica {replica}; delete its data folder and \
-                     join again with a new token as a new replica"
+                    "the cluster permanently removed replica {replica}; delete its data directory \
+                     and join again with a new token as a new replica"
                 )
             }
         }

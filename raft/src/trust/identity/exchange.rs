@@ -45,8 +45,8 @@ impl DataDir {
         let is_name = Path::new(name).file_name() == Some(OsStr::new(name));
         if !is_name || PARTS.contains(&name) || beside.path.join(name) == self.path {
             let reason = format!(
-                "{} does not name a folder for the old store: write the name of a new folder into \
-                 it, for example lost-replica",
+                "{} does not name a directory for the old store: write the name of a new directory \
+                 into it, for example lost-replica",
                 note.display()
             );
             return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
