@@ -259,7 +259,7 @@ mod tests {
         };
         assert_eq!(code().await, "unclassified");
         replicas.cluster.finalize_upgrade().await.unwrap();
-        replicas.cluster.ok(crate::testing::op::create_user("alice")).await;
+        replicas.cluster.ok(op::create_user("alice")).await;
         assert_eq!(code().await, "config_reload_failed");
     }
 }

@@ -77,7 +77,7 @@ pub(super) fn spawn_cluster_tasks(
     spawn_silent_relays(cluster.clone(), config.cluster.timing_multiplier, tasks);
     relay::spawn_check(config, cluster.clone(), tasks);
     relay::spawn_drainer(cluster.clone(), relay.clone(), tasks);
-    crate::relay::hand_off::spawn(config, cluster.clone(), relay.clone(), tasks);
+    relay::hand_off::spawn(config, cluster.clone(), relay.clone(), tasks);
     Ok(announcement_refused)
 }
 
