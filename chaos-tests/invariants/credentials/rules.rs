@@ -23,7 +23,7 @@ use crate::operation::Operation;
 use crate::violation::require;
 
 /// Time in which the node that used a single-use key may send it again
-/// (`src/core/state/logins/register/DESIGN.md`).
+/// (`src/core/state/logins/DESIGN.md`).
 const REPEAT_WINDOW: Duration = Duration::from_secs(60);
 
 /// Returns the credentials on which the operation relied, and checks their secrets and expiries.
