@@ -148,5 +148,11 @@ fn a_file_has_the_digests_that_version_0_1_0_computes() {
         let keys: String = keys.into_iter().flat_map(|entry| [entry.key, entry.digest]).collect();
         format!("{} {:.32}", config.shared_digest(), blake3::hash(keys.as_bytes()).to_hex())
     });
-    assert_eq!(digests, ["OLD1", "OLD2"]);
+    assert_eq!(
+        digests,
+        [
+            "9b9c8dbf239e0d6126d6b015d6775dff 8b3632bced64f6b06d28b20a12ae6347",
+            "2fa91dab30d9759cb41cf1025d123ada 6452306f9aef3b5eb8bee9c2e333a3c4"
+        ]
+    );
 }
