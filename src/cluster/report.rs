@@ -55,9 +55,10 @@ impl Cluster {
         report.add_findings(self.acme_warnings(state));
         report.add_findings(refused_clients(state, self.now()));
         report.add_findings(rights::warnings(state, self.now()));
-        // A replica judges only its file, but the API may have set the key expiry.
+        // Replicas announce this finding whatever the key expiry is, because the API can change it.
+        let keys_never_expire = state.settings().is_some() && state.node_expiry().is_none();
         report.add_findings(configs.warnings().into_iter().filter(|finding| {
-            finding.code != FindingCode::OidcAccessUnlimited || state.node_expiry().is_none()
+            finding.code != FindingCode::OidcAccessUnlimited || keys_never_expire
         }));
         report.add_findings(self.unrecorded_damage(state));
         if let Some(in_force) = &state.file_settings() {

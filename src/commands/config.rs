@@ -84,7 +84,8 @@ pub(super) async fn check(config: &Config, out: &mut Output<'_>) -> anyhow::Resu
         out.note(&format!("notice: {notice}"));
     }
     let found = find_problems(config).await;
-    for warning in found.warnings {
+    let about_access = config.lasting_access_warnings().map(|finding| finding.to_string());
+    for warning in found.warnings.into_iter().chain(about_access) {
         out.note(&format!("warning: {warning}"));
     }
     ensure!(found.errors.is_empty(), found.errors.join("\n"));

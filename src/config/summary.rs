@@ -35,7 +35,10 @@ impl Config {
             .map(|(key, value)| (key.to_owned(), value));
         let providers = self.oidc.providers.iter().flat_map(provider_values);
         let shared_keys = own.chain(providers).map(key_digest);
-        let findings = self.findings();
+        let warnings = self.findings().into_iter().chain(self.lasting_access_warnings());
+        // The API can change the key expiry, so the status decides whether these findings apply.
+        let findings =
+            Vec::from_iter(self.findings().into_iter().chain(self.unchecked_providers()));
         let stored = |finding: &Finding| ConfigFinding {
             code: finding.code.name().to_owned(),
             problem: line(&finding.problem),
@@ -44,7 +47,7 @@ impl Config {
         ConfigSummary {
             shared_keys: shared_keys.take(SHARED_KEYS_MAX).collect(),
             notices: lines(self.notices.iter().map(ToString::to_string)),
-            warnings: lines(findings.iter().map(ToString::to_string)),
+            warnings: lines(warnings.map(|finding| finding.to_string())),
             findings: findings.iter().take(LINES_MAX).map(stored).collect(),
         }
     }
@@ -65,18 +68,24 @@ impl Config {
         for notice in &self.unsupported {
             findings.push(finding(FindingCode::ConfigUnusable, &notice.to_string()));
         }
-        findings.extend(self.lasting_access_warnings());
         findings
     }
 
-    /// Returns a warning for each provider whose former users would keep their access.
+    /// Returns a warning for each provider whose former users would keep their access with the key
+    /// expiry of this file.
     pub fn lasting_access_warnings(&self) -> impl Iterator<Item = Finding> {
-        let ends = |provider: &ProviderConfig| {
-            let expires =
-                provider.use_expiry_from_token || self.tailnet.settings.node_expiry.is_some();
-            provider.refresh_interval.is_some() || provider.scim.is_some() || expires
+        let keys_expire = self.tailnet.settings.node_expiry.is_some();
+        self.unchecked_providers().filter(move |_| !keys_expire)
+    }
+
+    /// Returns a finding for each provider whose former users lose their access only by `node.expiry`.
+    fn unchecked_providers(&self) -> impl Iterator<Item = Finding> {
+        let revokes = |provider: &ProviderConfig| {
+            provider.refresh_interval.is_some()
+                || provider.scim.is_some()
+                || provider.use_expiry_from_token
         };
-        let lasting = self.oidc.providers.iter().filter(move |provider| !ends(provider));
+        let lasting = self.oidc.providers.iter().filter(move |provider| !revokes(provider));
         lasting.map(ProviderConfig::block).map(|block| {
             let problem =
                 format!("{block}: a person who is removed at the provider keeps access for ever");

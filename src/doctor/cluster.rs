@@ -83,7 +83,7 @@ fn add_findings(cluster: &ClusterReport, report: &mut Report) {
 /// Returns the check on this host that looks for the same problem as `finding`.
 fn local_check(cluster: &ClusterReport, finding: &Finding) -> Option<Check> {
     let is_in_own_file = finding.replicas.contains(&cluster.status.replica_id)
-        && matches!(finding.code, FindingCode::ConfigUnusable | FindingCode::OidcAccessUnlimited);
+        && finding.code == FindingCode::ConfigUnusable;
     if is_in_own_file { Some(Check::Configuration) } else { relays::check_of(finding.code) }
 }
 

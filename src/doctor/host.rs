@@ -65,6 +65,12 @@ impl Host<'_> {
     pub(crate) async fn check(&self) -> Report {
         let mut report = Report::default();
         let process = self.find_process(&mut report).await;
+        // The API can change the key expiry, so the file counts only if there is no status.
+        if !matches!(process, Process::Running { status: Some(_), .. }) {
+            for finding in self.config.lasting_access_warnings() {
+                report.include(Check::Configuration, &finding, None);
+            }
+        }
         let (configuration, files, storage, network, providers) = tokio::join!(
             self.check_configuration(),
             self.check_files(&process),

@@ -10,7 +10,7 @@ use axum::http::StatusCode;
 use axum::routing::get;
 use hydrascale_api_types::cluster::{ClusterReport, MemberReport};
 use hydrascale_config::{Config, Environment};
-use hydrascale_proto::state::v1::{ConfigFinding, ConfigSummary};
+use hydrascale_proto::state::v1::{ConfigFinding, ConfigSummary, OverrideSettings};
 use hydrascale_raft::MemberStatus;
 use hydrascale_types::ReplicaId;
 use tokio::net::UnixListener;
@@ -86,6 +86,29 @@ async fn a_sound_replica_has_no_findings_and_a_warning_of_the_cluster_appears_on
     let report = run(&probe(), &config, refused).await;
     assert_names(&report, Check::Configuration, Error, &["Found 1 error and 0 warnings"]);
     assert_eq!(report.found().unwrap().exit_code(), 1);
+}
+
+#[tokio::test]
+async fn the_warning_about_lasting_access_follows_the_key_expiry_of_the_api_and_not_of_the_file() {
+    for (in_file, by_api_ms, warnings) in [("0", 86_400_000, 0), ("90d", 0, 1), ("0", 0, 1)] {
+        let dir = tempfile::tempdir().unwrap();
+        let (cluster, _log) = cluster(1).await;
+        let (_socket, closed) = closed_port();
+        let lines = format!(
+            "node: {{expiry: {in_file}}}\n\
+             oidc: {{issuer: 'https://{closed}', client_id: id, client_secret: secret}}"
+        );
+        let config = with_ports(dir.path(), &format!("http://{closed}"), closed, &lines);
+        cluster.own_config().replace(config.summary());
+        cluster
+            .ok(OverrideSettings { node_expiry_ms: Some(by_api_ms), ..Default::default() })
+            .await;
+        let listener = socket(dir.path());
+        let status = Router::new().fallback(async move || axum::Json(cluster.report()));
+        tokio::spawn(async { axum::serve(listener, status).await });
+        let report = run(&probe(), &config, VALID).await.to_string();
+        assert_eq!(report.matches("keeps access for ever").count(), warnings, "{report}");
+    }
 }
 
 #[tokio::test]

@@ -26,7 +26,6 @@ pub async fn check_files(config: &Config) -> ConfigCheck {
     let mut warnings = Vec::from_iter(extra_records::check(config).await);
     warnings.extend(policy.ok().flatten().and_then(|file| file.warning()));
     warnings.extend(derp_sources::check(config).await);
-    warnings.extend(config.lasting_access_warnings().map(|finding| finding.to_string()));
     for provider in &config.oidc.providers {
         if let Err(reason) = oidc::check_client_secret(provider).await {
             warnings.push(format!("{}: {reason}", provider.block()));
