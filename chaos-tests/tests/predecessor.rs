@@ -113,10 +113,8 @@ impl<'a> Upgrade<'a> {
         self.check_no_config_warning().await?;
         self.check_new_command_refused("upgrade replicas b, c first").await?;
         for (leader, witness) in [(B, A), (A, B)] {
-            self.lead(leader).await?;
-            let round = Round::run(self.context, self.cluster).await?;
-            self.lead(witness).await?;
-            round.compare_outcomes(self.cluster).await?;
+            let round = Round::run(self.context, self.cluster, leader).await?;
+            round.compare_outcomes(self.cluster, witness).await?;
         }
         Ok(())
     }
@@ -124,10 +122,10 @@ impl<'a> Upgrade<'a> {
     /// Upgrades `b`. Each version misses a round, and gets it in a snapshot of the other one.
     async fn exchange_snapshots(&mut self) -> Result<()> {
         for (from, to, version) in [(C, B, Version::New), (A, C, Version::Old)] {
-            self.lead(from).await?;
+            lead(self.cluster, from).await?;
             self.stop(to).await?;
             let behind = self.cluster.status(from).await?["lastLogIndex"].as_u64();
-            Round::run(self.context, self.cluster).await?;
+            Round::run(self.context, self.cluster, from).await?;
             wait::until_ok("the leader has purged its log", SETTLE_LIMIT, async || {
                 let purged = self.cluster.status(from).await?["purgedIndex"].as_u64();
                 ensure!(purged > behind, "only up to {purged:?}");
@@ -147,8 +145,7 @@ impl<'a> Upgrade<'a> {
     /// Lets the old version lead from the data directory of the new one, then upgrades all replicas.
     async fn roll_back_and_forward(&mut self) -> Result<()> {
         self.restart(A, Version::Old).await?;
-        self.lead(A).await?;
-        Round::run(self.context, self.cluster).await?;
+        Round::run(self.context, self.cluster, A).await?;
         self.restart(C, Version::New).await?;
         self.restart(A, Version::New).await
     }
@@ -164,7 +161,7 @@ impl<'a> Upgrade<'a> {
         let [.., key, value] = NEW_COMMAND;
         let read = self.cluster.replica(B)?.command(&["settings", "get", key]).await?;
         ensure!(read["settings"][0]["value"] == value, "{read}");
-        Round::run(self.context, self.cluster).await?;
+        Round::run(self.context, self.cluster, B).await?;
         if level > self.old_level {
             self.stop(C).await?;
             self.cluster.downgrade_executable(C)?;
@@ -201,15 +198,6 @@ impl<'a> Upgrade<'a> {
         Ok(())
     }
 
-    async fn lead(&self, index: usize) -> Result<()> {
-        if self.cluster.leader().await? != index {
-            let words = ["cluster", "transfer-leader", self.cluster.replica(index)?.name()];
-            self.cluster.retry_command(index, &words).await?;
-        }
-        ensure!(self.cluster.leader().await? == index, "another replica took over");
-        Ok(())
-    }
-
     async fn restart(&mut self, index: usize, version: Version) -> Result<()> {
         self.stop(index).await?;
         self.start(index, version).await
@@ -232,4 +220,14 @@ impl<'a> Upgrade<'a> {
         self.context.step(&format!("replica {} runs the {version:?} version", peers[index].name));
         Ok(())
     }
+}
+
+/// Makes a replica the leader.
+async fn lead(cluster: &Cluster, index: usize) -> Result<()> {
+    if cluster.leader().await? != index {
+        let words = ["cluster", "transfer-leader", cluster.replica(index)?.name()];
+        cluster.retry_command(index, &words).await?;
+    }
+    ensure!(cluster.leader().await? == index, "another replica took over");
+    Ok(())
 }

@@ -36,7 +36,7 @@ use hydrascale_proto::state::v1::command::Op;
 pub use self::coverage::{Counts, Coverage, inner};
 use self::draw::{Draw, Drawn};
 pub use self::generator::Generator;
-pub use self::reflect::names_at_level;
+pub use self::reflect::empty_ops;
 
 /// Command with its generator.
 struct Kind {

@@ -16,15 +16,15 @@ pub fn descriptor() -> MessageDescriptor {
     descriptor.expect("the descriptors have the message")
 }
 
-/// Returns the names of the commands that exist at a feature level.
-pub fn names_at_level(level: u32) -> Vec<&'static str> {
+/// Returns one operation of each kind that exists at a feature level, with no field set.
+pub fn empty_ops(level: u32) -> Vec<Op> {
     let command = descriptor();
-    let empty_ops = command.fields().map(|field| {
+    let ops = command.fields().map(|field| {
         let mut message = DynamicMessage::new(descriptor());
         message.set_field(&field, Value::default_value_for_field(&field));
         to_op(&message)
     });
-    empty_ops.filter(|op| required_level(op) <= level).map(|op| op.name()).collect()
+    ops.filter(|op| required_level(op) <= level).collect()
 }
 
 /// Converts an operation to a dynamic [`Command`].

@@ -20,7 +20,7 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
-use super::SETTLE_LIMIT;
+use super::{SETTLE_LIMIT, lead};
 
 const COMMIT_LIMIT_MS: u32 = 30_000;
 /// Size of the compression flag and the length in front of a gRPC message.
@@ -28,6 +28,7 @@ const PREFIX_BYTES: usize = 5;
 
 /// Connection to one replica. It is valid until any replica restarts.
 pub(super) struct Peer {
+    pub(super) index: usize,
     pub(super) name: String,
     sender: SendRequest<Bytes>,
     metadata: [(&'static str, String); 5],
@@ -55,6 +56,7 @@ impl Peer {
         let tls = connector(lender)?.connect(name, tcp).await?;
         let (sender, connection) = h2::client::handshake(tls).await?;
         let mut peer = Self {
+            index,
             name: target.name().to_owned(),
             sender,
             metadata: [
@@ -73,8 +75,32 @@ impl Peer {
         Ok(peer)
     }
 
-    /// Proposes a command to the replica, which must lead.
-    pub(super) async fn propose(&self, proposal: pb::Proposal) -> Result<pb::Applied> {
+    /// Proposes a command with this replica as the leader. Like a replica, it repeats the proposal
+    /// until it has a result.
+    pub(super) async fn propose(
+        &self,
+        cluster: &Cluster,
+        proposal: pb::Proposal,
+    ) -> Result<pb::Applied> {
+        wait::until_ok("a proposal is applied", SETTLE_LIMIT, async || {
+            let result = self.forward(proposal.clone()).await;
+            if result.is_err() {
+                lead(cluster, self.index).await?;
+            }
+            result
+        })
+        .await
+    }
+
+    /// Returns the cluster time, which is unknown for a moment after a command has set it.
+    pub(super) async fn time_ms(&self) -> Result<i64> {
+        wait::until_ok("a replica knows the time", SETTLE_LIMIT, async || {
+            self.identify(0).await?.time_ms.context("the reply has no time")
+        })
+        .await
+    }
+
+    async fn forward(&self, proposal: pb::Proposal) -> Result<pb::Applied> {
         let request = pb::ForwardRequest {
             proposal: Some(proposal),
             deadline_ms: COMMIT_LIMIT_MS,

@@ -35,10 +35,11 @@ pub(super) struct Writes {
 
 impl Writes {
     pub(super) async fn start(cluster: &Cluster) -> Result<Self> {
-        let auth_key = cluster.create_auth_key("people").await?;
         cluster.create_api_key().await?;
+        let before = Records::read(cluster.replica(0)?).await?;
+        let auth_key = cluster.create_auth_key("people").await?;
         Ok(Self {
-            before: Records::read(cluster.replica(0)?).await?,
+            before,
             load: Load::start_paced(cluster.client_addresses(), auth_key, PAUSE),
             administrator: Administrator::start(cluster),
         })
