@@ -182,8 +182,6 @@ impl Timing {
             max_append_entries: Some(1024),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_every),
             max_in_snapshot_log_to_keep: config.log_kept,
-            // Must exceed the snapshot threshold, or a snapshot could not reduce the lag.
-            replication_lag_threshold: config.snapshot_every.saturating_mul(2),
             purge_batch_size: 1024.min(config.log_kept.max(1)),
             install_snapshot_timeout: 60_000,
             api_channel_size: Some(4096),

@@ -74,7 +74,7 @@ impl LogReader {
     /// Like [`Self::read`], but returns no entries if `start` was purged or truncated, and an error if
     /// it is missing.
     ///
-    /// Both happen while openraft's replication reads: its tasks also run for a moment after this
+    /// A truncation can overtake openraft's replication: its tasks also run for a moment after this
     /// replica has lost the leadership. For an empty result they send a heartbeat, or they end.
     async fn read_from(&self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let (last, truncations) = {
