@@ -40,6 +40,10 @@ pub enum SettingError {
 pub fn find_setting(key: &str) -> Result<Setting, SettingError> {
     Setting::from_key(key).ok_or_else(|| {
         let key = format!("{key:.INPUT_CHARS_MAX$}");
+        // `settings show` prints this name, which resembles an unrelated key.
+        if key == "key-lifetime-days" {
+            return SettingError::Unknown { key, closest: Setting::NodeExpiry.key() };
+        }
         // Users also leave out a part, as in `taildrop` or `prune_after`.
         let distance = |known: &&str| {
             known.split('.').chain([*known]).map(|part| edit_distance(&key, part)).min()
@@ -84,6 +88,7 @@ mod tests {
     fn an_unknown_setting_is_rejected_with_the_closest_name() {
         for (key, closest) in [
             ("node.expiri", "node.expiry"),
+            ("key-lifetime-days", "node.expiry"),
             ("taildrop", "taildrop.enabled"),
             ("prune-after", "node.prune_after"),
             ("max_lifetime.authkey", "max_lifetime.auth_key"),

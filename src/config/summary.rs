@@ -159,17 +159,24 @@ impl Config {
 }
 
 /// Returns the digests that [`Config::summary`] has for the values that are present in `file`.
-pub fn settings_digests(file: &FileSettings) -> Vec<KeyDigest> {
+/// The default of a setting that is newer than 0.1.0 has no digest.
+pub fn settings_digests(file: &FileSettings) -> Vec<(&'static str, Option<String>)> {
     let mut settings = file.fields.clone();
-    let mut absent = Vec::new();
+    let mut keys = vec!["prefixes.v4", "prefixes.v6"];
     for setting in Setting::in_file() {
-        match file.get(setting) {
-            Some(value) => settings.set(setting, value),
-            None => absent.push(setting.key()),
+        if let Some(value) = file.get(setting) {
+            settings.set(setting, value);
+            keys.push(digest_key(setting));
         }
     }
-    let present = settings_values(&settings).into_iter().filter(|(key, _)| !absent.contains(key));
-    present.map(|(key, value)| key_digest((key.to_owned(), value))).collect()
+    keys.sort_unstable();
+    keys.dedup();
+    let values = settings_values(&settings);
+    let digest_of = |key: &str| -> Option<String> {
+        let (_, value) = values.iter().find(|(name, _)| *name == key)?;
+        Some(key_digest((key.to_owned(), value.clone())).digest)
+    };
+    keys.into_iter().map(|key| (key, digest_of(key))).collect()
 }
 
 /// Returns the key under which replicas compare a setting. The five maximum lifetimes share one.

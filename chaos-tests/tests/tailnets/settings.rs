@@ -33,7 +33,7 @@ pub(super) async fn take_effect(context: Context) -> Result<()> {
 
     context.step("the limits of the operator hold");
     settings("set node.max_per_user 1").await?;
-    settings("set --key-lifetime-days 30").await?;
+    settings("set node.expiry 30d").await?;
     try_to_raise_limits(&cluster).await?;
     check_refused(join(&context, "second", &key).await, "node.max_per_user")?;
     let all = settings("get").await?;

@@ -32,6 +32,12 @@ async fn change(
     if body.is_empty() {
         return Err(ApiError::bad_request("the request has no setting: add a key and its value"));
     }
+    // The number 1.90 would be read as version 1.9.
+    if let Some((key, _)) = body.iter().find(|(_, value)| value.is_f64()) {
+        return Err(ApiError::bad_request(format!(
+            "the value of {key:.64} is not a whole number: send it as a string"
+        )));
+    }
     let changes = body
         .iter()
         .map(|(key, value)| parse_change(key, value))
@@ -104,6 +110,13 @@ mod tests {
         assert_eq!(tailnet.cluster.report().warnings, warnings);
         tailnet.ok("PATCH", "/settings", json!({KEY: null})).await;
         assert_eq!(show(&tailnet, KEY).await, ["5", "file"]);
+    }
+
+    #[tokio::test]
+    async fn the_number_1_90_does_not_set_version_1_9() {
+        let tailnet = TestTailnet::new().await;
+        let body = json!({"node.client_version.minimum": 1.90});
+        assert_eq!(tailnet.call("PATCH", "/settings", Some(body)).await.0, 400);
     }
 
     #[tokio::test]

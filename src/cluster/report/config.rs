@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hydrascale_config::settings_digests;
-use hydrascale_proto::state::v1::{ConfigSummary, KeyDigest};
+use hydrascale_proto::state::v1::ConfigSummary;
 use hydrascale_state::settings::FileSettings;
 use hydrascale_types::{Finding, FindingCode, ReplicaId, describe_replicas};
 
@@ -25,11 +25,11 @@ impl<'a> Configs<'a> {
     pub(crate) fn not_in_force(&self, in_force: &FileSettings) -> Vec<Finding> {
         let in_force = settings_digests(in_force);
         let mut by_keys: BTreeMap<Vec<&str>, Vec<ReplicaId>> = BTreeMap::new();
-        for (id, config) in &self.0 {
-            let differs = |shared: &&KeyDigest| {
-                digest_of(config, &shared.key).is_some_and(|own| own != shared.digest)
-            };
-            let keys = in_force.iter().filter(differs).map(|shared| shared.key.as_str());
+        for (id, config) in self.0.iter().filter(|(_, config)| !config.shared_keys.is_empty()) {
+            let keys = in_force
+                .iter()
+                .filter(|(key, digest)| digest_of(config, key) != digest.as_deref())
+                .map(|(key, _)| *key);
             by_keys.entry(keys.collect()).or_default().push(*id);
         }
         by_keys.retain(|keys, _| !keys.is_empty());
@@ -115,6 +115,8 @@ pub(crate) fn digest_of<'a>(config: &'a ConfigSummary, key: &str) -> Option<&'a 
 
 #[cfg(test)]
 mod tests {
+    use hydrascale_proto::state::v1::KeyDigest;
+
     use super::*;
 
     fn summary(keys: &[(&str, &str)], notice: &str) -> ConfigSummary {

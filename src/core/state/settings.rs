@@ -90,6 +90,14 @@ impl State {
             .or_else(|| Some((self.file_value(setting)?, Source::File)))
     }
 
+    /// Returns true if the files may have a limit on which the replicas have not agreed yet.
+    pub(crate) fn is_limit_unknown(&self, setting: Setting) -> bool {
+        self.is_first()
+            && setting.definition().limit != Limit::Free
+            && self.file_value(setting).is_none()
+            && find(&self.overrides.operator_limits, setting).is_none()
+    }
+
     /// Returns the operator's limit if it forbids `value`.
     pub(crate) fn exceeded_limit(&self, setting: Setting, value: u64) -> Option<u64> {
         self.setting_limit(setting)
@@ -124,7 +132,7 @@ pub(crate) fn decode(list: &[SettingValue]) -> impl Iterator<Item = (Setting, u6
 }
 
 /// Returns the value of a setting in a stored list.
-pub(crate) fn find(list: &[SettingValue], setting: Setting) -> Option<u64> {
+fn find(list: &[SettingValue], setting: Setting) -> Option<u64> {
     list.iter().find(|entry| entry.key == setting.key()).map(|entry| entry.value)
 }
 

@@ -8,9 +8,8 @@ use hydrascale_proto::state::v1::{
 use crate::apply::result::{OpResult, done, forbidden, invalid};
 use crate::apply::txn::Txn;
 use crate::reason;
-use crate::rights::caller::require;
 use crate::rights::{Area, Rights};
-use crate::settings::{Limit, SetBy, Setting, find, level_of_key, store};
+use crate::settings::{Limit, SetBy, Setting, level_of_key, store};
 
 /// Returns the feature level of the newest setting in a command.
 pub(crate) fn change_level(op: &ChangeSettings) -> u32 {
@@ -33,7 +32,9 @@ impl Txn<'_> {
                 return Err(invalid(reason::setting_out_of_range(definition.key, value)));
             }
             if definition.limit != Limit::Free && self.is_operator() {
-                self.set_limit(&mut row, setting, change.value)?;
+                // The operator's value replaces the administrators' value.
+                store(&mut row.operator_limits, setting, change.value);
+                self.set_api_value(&mut row, setting, None)?;
             } else {
                 self.set_api_value(&mut row, setting, change.value)?;
             }
@@ -45,7 +46,7 @@ impl Txn<'_> {
         Ok(done(0))
     }
 
-    /// Changes the four settings of API v2.
+    /// Changes the four settings of API v2. It never changes a limit, even for an operator.
     pub(crate) fn override_settings(&mut self, op: &OverrideSettings) -> OpResult {
         let mut row = (*self.state.overrides).clone();
         if let Some(required) = op.device_approval {
@@ -55,15 +56,7 @@ impl Txn<'_> {
             self.set_api_value(&mut row, Setting::AutoUpdate, op.auto_update.map(u64::from))?;
         }
         if op.reset || op.node_expiry_ms.is_some() {
-            // In the first tailnet this command creates no limit, so that scripts that were written
-            // for 0.1.0 do not lock the console and Terraform out.
-            let is_limit = (!self.state.is_first() && self.ctx.level >= LEVEL_0_2)
-                || find(&row.operator_limits, Setting::NodeExpiry).is_some();
-            if is_limit && self.is_operator() {
-                self.set_limit(&mut row, Setting::NodeExpiry, op.node_expiry_ms)?;
-            } else {
-                self.set_api_value(&mut row, Setting::NodeExpiry, op.node_expiry_ms)?;
-            }
+            self.set_api_value(&mut row, Setting::NodeExpiry, op.node_expiry_ms)?;
         }
         if let Some(is_on) = op.member_page {
             self.set_api_value(&mut row, Setting::MemberPage, Some(is_on.into()))?;
@@ -79,12 +72,17 @@ impl Txn<'_> {
     fn authorize_setting(&self, setting: Setting) -> Result<(), Refusal> {
         let set_by = setting.definition().set_by;
         let authority = self.authority();
-        require(authority, set_by.rights())?;
+        if !authority.rights.covers(set_by.rights()) {
+            return Err(forbidden(reason::caller_lacks_scope(set_by.rights())));
+        }
         if set_by == SetBy::Operator && !self.is_operator() {
             return Err(forbidden(reason::setting_of_operator(setting.key())));
         }
         if set_by == SetBy::DevicesScope && authority.is_limited() {
             return Err(forbidden(reason::setting_of_all_nodes(setting.key())));
+        }
+        if self.state.is_limit_unknown(setting) && !self.is_operator() {
+            return Err(forbidden(reason::setting_limit_unknown(setting.key())));
         }
         Ok(())
     }
@@ -93,17 +91,6 @@ impl Txn<'_> {
     fn is_operator(&self) -> bool {
         let manages_tailnets = self.authority().rights.covers(Rights::write(Area::Tailnets));
         self.caller_entity().is_none() || (self.state.is_first() && manages_tailnets)
-    }
-
-    /// Stores the operator's value of a limit, which replaces the administrators' value.
-    fn set_limit(
-        &mut self,
-        row: &mut OverridesRow,
-        setting: Setting,
-        value: Option<u64>,
-    ) -> Result<(), Refusal> {
-        store(&mut row.operator_limits, setting, value);
-        self.set_api_value(row, setting, None)
     }
 
     #[expect(

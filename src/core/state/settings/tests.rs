@@ -117,6 +117,16 @@ fn an_administrator_cannot_admit_older_clients_than_the_operator() {
 }
 
 #[test]
+fn an_administrator_cannot_remove_a_minimum_version_while_the_files_differ() {
+    const KEY: &str = "node.client_version.minimum";
+    let mut net = tailnet(&["all"]);
+    assert!(refusal(&net.apply(as_admin(KEY, Some(0)))).1.contains("have not agreed"));
+    let values = vec![SettingValue { key: KEY.into(), value: 0 }];
+    net.ok(v1::UpdateSettings { settings: Some(v1::Settings { values, ..settings() }) });
+    net.ok(as_admin(KEY, Some(0)));
+}
+
+#[test]
 fn api_v2_replaces_the_key_expiry_of_the_file_but_not_the_limit_of_an_operator() {
     let expiry = |ms| v1::OverrideSettings { node_expiry_ms: Some(ms), ..Default::default() };
     let reset = || v1::OverrideSettings { reset: true, ..Default::default() };
@@ -132,6 +142,8 @@ fn api_v2_replaces_the_key_expiry_of_the_file_but_not_the_limit_of_an_operator()
     net.ok(with_key(1, reset()));
     assert_eq!(net.state.node_expiry(), Some(Duration::from_hours(1)));
     net.ok(reset());
+    assert_eq!(net.state.node_expiry(), Some(Duration::from_hours(1)));
+    net.ok(change_setting("node.expiry", None));
     assert_eq!(net.state.node_expiry(), Some(Duration::from_hours(24)));
 }
 

@@ -12,6 +12,7 @@ pub(super) fn scenario() -> Tailnet {
     let settings = Some(v1::Settings { values, nodes_per_user_max: 5, ..settings() });
     net.ok(v1::UpdateSettings { settings });
     net.ok(change_setting("node.expiry", Some(86_400_000)));
+    net.ok(change_setting("node.client_version.minimum", Some(0x0001_0050_0000)));
     for (key, value) in [
         ("node.max_per_user", Some(6)),
         ("node.max_per_user", Some(2)),
