@@ -349,3 +349,13 @@ async fn a_finding_appears_only_in_its_own_tailnet() {
         assert!(matches!(status, 403 | 404), "{request}: {status} {text}");
     }
 }
+
+#[tokio::test]
+async fn a_test_login_without_a_provider_names_the_remedy_for_its_tailnet() {
+    let world = World::new().await;
+    for (tailnet, remedy) in [("default", "oidc.issuer"), ("acme", "tailnets sso set")] {
+        let key = world.key(tailnet, &["all"]).await;
+        let (status, text) = world.send(&key, "POST /api/v1/oidc/test", &json!({})).await;
+        assert!(status == 400 && text.contains(remedy), "{status}: {text}");
+    }
+}

@@ -62,9 +62,11 @@ async fn decide<const LIFT: bool>(
 
 async fn start_test(call: Call, _: Path<0>, _: NoBody) -> ApiResult<TestLink> {
     if call.oidc().providers.is_empty() {
-        return Err(ApiError::bad_request(
-            "this replica has no identity provider: set oidc.issuer, and see `configtest`",
-        ));
+        return Err(ApiError::bad_request(if call.state().is_first() {
+            "this replica has no identity provider: set oidc.issuer, and see `configtest`"
+        } else {
+            "this tailnet has no identity provider: ask an operator to run `tailnets sso set`"
+        }));
     }
     let id = TestId::random();
     call.propose(id.start()).await?;
