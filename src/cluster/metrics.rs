@@ -1,6 +1,6 @@
 //! Counters of the cluster handle.
 
-use hydrascale_net::metrics::CounterBy;
+use hydrascale_net::metrics::{CounterBy, family_with};
 use prometheus_client::encoding::EncodeLabelValue;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -36,7 +36,8 @@ hydrascale_net::metrics! {
         commands: Family<[(&'static str, &'static str); 2], Counter> = "commands",
             "Commands that this replica sent to the log, by their result";
         job_runs: Family<[(&'static str, &'static str); 2], Counter> = "job_runs",
-            "Runs of the leader's jobs that proposed commands, by their result";
+            "Runs of the leader's jobs that proposed commands, by their result",
+            family_with(&[("name", "prune_nodes"), ("result", "applied")]);
     }
 }
 

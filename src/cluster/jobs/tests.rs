@@ -84,6 +84,12 @@ async fn each_tailnet_has_its_own_retention_also_while_it_is_idle() {
     assert!(metrics(&first).contains(r#"job_runs_total{name="delete_keys",result="applied"} 2"#));
 }
 
+#[tokio::test]
+async fn the_metric_is_exported_before_any_job_has_work() {
+    let (cluster, _control) = Tailnet::builder().start().await;
+    assert!(metrics(&cluster).contains("job_runs_total{"));
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_follower_runs_no_job() {
     let (cluster, control) = Tailnet::builder().start().await;
