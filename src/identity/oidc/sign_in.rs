@@ -149,8 +149,11 @@ impl Visit {
             return self.test(id, provider, attempt, &verified, issued).await;
         }
         let state = sso.cluster.state();
-        let preview = self.authorize(&state, &verified);
-        let user = preview.map_err(|failure| with_group_advice(provider, &verified, failure))?.user;
+        let user = match self.authorize(&state, &verified) {
+            Ok(preview) => preview.user,
+            Err(failure) if self.hides_account(&failure) => return Err(failure),
+            Err(failure) => return Err(with_group_advice(provider, &verified, failure)),
+        };
         let account = Account::new(&sso, provider, &state, &user);
         let offline = account.offline(attempt, issued).await;
         match offline.inspect_err(|failure| provider.report_login(Err(failure.clone())))? {

@@ -121,10 +121,21 @@ impl Visit {
         format!("{}{link}?{OTHER_ACCOUNT}", self.sso.server_url)
     }
 
+    /// Returns true if the tailnet must not learn who was refused. The account may belong to another
+    /// tailnet, and anyone can send its owner a sign-in link.
+    pub(super) fn hides_account(&self, failure: &Failure) -> bool {
+        failure.reason == Reason::NotAllowed && !self.sso.cluster.is_first()
+    }
+
     /// Records a failure, and returns its page.
     pub(super) fn refuse(&self, failure: &Failure) -> Response {
         self.sso.metrics.failed(failure.reason);
-        self.sso.cluster.audit_refusal(self.event.clone(), &failure.detail);
+        if self.hides_account(failure) {
+            let event = AuditEvent { actor: String::new(), source: None, ..self.event.clone() };
+            self.sso.cluster.audit_refusal(event, "the account is not allowed in this tailnet");
+        } else {
+            self.sso.cluster.audit_refusal(self.event.clone(), &failure.detail);
+        }
         if let Some(to) = self.loopback.filter(|_| failure.reason == Reason::NoRole) {
             let account = shorten(&self.event.actor);
             return to.redirect(Err(&format!("{account}: {failure}")));

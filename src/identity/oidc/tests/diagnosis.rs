@@ -1,6 +1,9 @@
 //! Faults of the configuration that name their cause, and test sign-ins.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
+use tokio::time::timeout;
 
 use super::portal::Portal;
 use crate::oidc::TestId;
@@ -115,4 +118,19 @@ async fn a_test_sign_in_shows_an_additional_tailnet_nothing_about_a_refused_acco
 
     portal.provider.lock().token_error = Some((401, "invalid_client"));
     assert!(test(&mut portal).await["refusal"].to_string().contains("client_secret"));
+}
+
+#[tokio::test]
+async fn a_login_link_shows_an_additional_tailnet_nothing_about_a_refused_account() {
+    let mut portal = Portal::in_tailnet(Some("acme"), "allowed_groups: [eng]").await;
+    portal.provider.lock().user_info.1["groups"] = json!(["/eng"]);
+    let link = portal.link(&[]).await;
+    let next = portal.sso.cluster.applied_index() + 1;
+    portal.sign_in(&link).await.expect(403, "none of the allowed groups");
+    timeout(Duration::from_secs(30), portal.sso.cluster.wait_applied(next)).await.unwrap();
+    let state = portal.sso.cluster.state();
+    let entry = state.audit_log().before(u64::MAX).next().unwrap().entry.clone().unwrap();
+    assert_eq!(entry.actor, "");
+    assert_eq!(entry.refusal.as_deref(), Some("the account is not allowed in this tailnet"));
+    assert_eq!(portal.alarms().await, "");
 }
