@@ -241,6 +241,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn codes_of_configuration_findings_are_announced_only_after_the_upgrade() {
         let replicas = Replicas::with(NEW).await;
+        replicas.control.join(ReplicaId(2)).await.unwrap();
         let mut failed = announcement(2, NEW);
         let summary = failed.up.config.as_mut().unwrap();
         summary.warnings.push("bad file; fix it".to_owned());
