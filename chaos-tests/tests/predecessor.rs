@@ -64,6 +64,7 @@ async fn drill(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start_executable(&context, &executable, options).await?;
     let policy = json!({"grants": [{"src": ["alice@"], "dst": ["alice@"], "ip": ["*"]}]});
     tailnet.set_policy(&policy).await?;
+    tailnet.administer("tailnets create tenant").await?;
     web::serve().await?;
     let [one, two] = tailnet.join_pair([("one", A), ("two", C)], Paths::Relayed).await?;
     homes::unpin(one.user(), A)?;
@@ -174,8 +175,13 @@ impl<'a> Upgrade<'a> {
 
     async fn check_new_command_refused(&self, remedy: &str) -> Result<()> {
         // A patch release has no new level.
-        if self.old_level < u64::from(FEATURE_LEVELS.max) {
-            let result = self.cluster.replica(A)?.command(&NEW_COMMAND).await;
+        if self.old_level == u64::from(FEATURE_LEVELS.max) {
+            return Ok(());
+        }
+        let as_tenant = [&NEW_COMMAND[..], &["--tailnet", "tenant"]].concat();
+        for (words, remedy) in [(&NEW_COMMAND[..], remedy), (&as_tenant[..], "cluster's operator")]
+        {
+            let result = self.cluster.replica(A)?.command(words).await;
             let error = result.err().context("the old level accepted the new command")?;
             ensure!(error.to_string().contains(remedy), "expected {remedy:?} in: {error}");
         }

@@ -97,13 +97,26 @@ struct TailnetLog {
     turns: Arc<Semaphore>,
 }
 
+/// Replaces the refusal for a feature level, which is the only precondition that the log checks.
+/// It names replicas, and those are not a tenant's to see.
+fn hide_replicas(mut error: ProposeError) -> ProposeError {
+    if let ProposeError::Refused(refusal) = &mut error
+        && refusal.code() == pb::RefusalCode::Precondition
+    {
+        refusal.message = "this needs an upgrade that the cluster's operator has not finished; \
+                           `cluster upgrade status` shows the operator the remaining steps"
+            .to_owned();
+    }
+    error
+}
+
 impl Consensus for TailnetLog {
     fn propose(&self, command: Bytes, level: u32) -> BoxFuture<'_, Result<Bytes, ProposeError>> {
         let tailnet_id = self.id.0;
         let entry = pb::TailnetCommand { tailnet_id, command }.encode_to_vec();
         Box::pin(async move {
             let _turn = self.turns.acquire().await;
-            self.log.propose(entry.into(), level).await
+            self.log.propose(entry.into(), level).await.map_err(hide_replicas)
         })
     }
 
