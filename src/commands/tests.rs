@@ -190,11 +190,11 @@ fn foreign_time(text: &str) -> Option<(usize, String)> {
 fn the_version_has_no_empty_lines() {
     let os = std::env::consts::OS;
     let arch = std::env::consts::ARCH;
-    let text = format!("hydrascale version 0.1.0\nbuilt for: {os}/{arch}\n");
+    let text = format!("hydrascale version 0.2.0\nbuilt for: {os}/{arch}\n");
     assert_eq!(call(&environment(&[]), "hydrascale version", "").1, text);
     let json: serde_json::Value =
         call(&environment(&[]), "hydrascale version -o json", "").1.parse().unwrap();
-    assert!(json["version"] == "0.1.0" && json["go"]["arch"] == arch, "{json}");
+    assert!(json["version"] == "0.2.0" && json["go"]["arch"] == arch, "{json}");
 }
 
 #[test]
