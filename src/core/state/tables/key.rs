@@ -23,6 +23,11 @@ pub(crate) trait Key: Clone + Ord {
         self.write(&mut out);
         out.into()
     }
+
+    /// Returns true if `stored` equals [`Self::with_tag`]. Common keys compare without allocating.
+    fn is_stored_as(&self, tag: u8, stored: &[u8]) -> bool {
+        self.with_tag(tag) == stored
+    }
 }
 
 impl Key for () {
@@ -53,6 +58,10 @@ macro_rules! id_keys {
             fn write(&self, out: &mut Vec<u8>) {
                 self.0.write(out);
             }
+
+            fn is_stored_as(&self, tag: u8, stored: &[u8]) -> bool {
+                stored.strip_prefix(&[tag]) == Some(self.0.to_be_bytes().as_slice())
+            }
         }
     )*};
 }
@@ -66,6 +75,10 @@ impl Key for String {
 
     fn write(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(self.as_bytes());
+    }
+
+    fn is_stored_as(&self, tag: u8, stored: &[u8]) -> bool {
+        stored.strip_prefix(&[tag]) == Some(self.as_bytes())
     }
 }
 

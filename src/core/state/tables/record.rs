@@ -47,7 +47,7 @@ pub(crate) trait Record: Codec {
     fn from_row(row: &Row) -> Result<Self, RowError> {
         let message = Message::decode(row.value.clone()).map_err(RowError::Decode)?;
         let record = Self::from_message(message)?;
-        if row.key != Self::stored_key(&record.key()) {
+        if !record.key().is_stored_as(Self::TAG, &row.key) {
             return Err(RowError::Field("id"));
         }
         Ok(record)
