@@ -38,6 +38,8 @@ const REQUEST_EVERY: Duration = Duration::from_millis(200);
 const SNAPSHOT_EVERY: u64 = 100;
 /// Command that needs the newest feature level.
 const NEW_COMMAND: [&str; 4] = ["settings", "set", "node.max_per_user", "50000"];
+/// Additional tailnet in which that command is tried too.
+const TENANT: &str = "tenant";
 /// Indexes of the replicas `a`, `b` and `c`.
 const A: usize = 0;
 const B: usize = 1;
@@ -64,7 +66,7 @@ async fn drill(context: Context) -> Result<()> {
     let mut tailnet = Tailnet::start_executable(&context, &executable, options).await?;
     let policy = json!({"grants": [{"src": ["alice@"], "dst": ["alice@"], "ip": ["*"]}]});
     tailnet.set_policy(&policy).await?;
-    tailnet.administer("tailnets create tenant").await?;
+    tailnet.administer(&format!("tailnets create {TENANT}")).await?;
     web::serve().await?;
     let [one, two] = tailnet.join_pair([("one", A), ("two", C)], Paths::Relayed).await?;
     homes::unpin(one.user(), A)?;
@@ -178,7 +180,7 @@ impl<'a> Upgrade<'a> {
         if self.old_level == u64::from(FEATURE_LEVELS.max) {
             return Ok(());
         }
-        let as_tenant = [&NEW_COMMAND[..], &["--tailnet", "tenant"]].concat();
+        let as_tenant = [&NEW_COMMAND[..], &["--tailnet", TENANT]].concat();
         for (words, remedy) in [(&NEW_COMMAND[..], remedy), (&as_tenant[..], "cluster's operator")]
         {
             let result = self.cluster.replica(A)?.command(words).await;

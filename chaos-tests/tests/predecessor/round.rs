@@ -20,8 +20,8 @@ use hydrascale_tailnets::Tailnets;
 use hydrascale_types::{TailnetId, Timestamp};
 use prost::Message;
 
-use super::lead;
 use super::peer::{Peer, compare_digests};
+use super::{TENANT, lead};
 
 /// Limit on the passes of a round. Each tries the missing kinds in a new tailnet.
 const PASSES_MAX: usize = 12;
@@ -69,7 +69,7 @@ impl Round {
         }
         context.measured(
             &format!("commands with leader {} at level {}", proposer.leader.name, proposer.level),
-            format!("{} of {} kinds", round.0.len(), kinds.len()),
+            format!("{}, covering {} kinds", round.0.len(), kinds.len()),
         );
         Ok(round)
     }
@@ -209,15 +209,17 @@ impl<'a> Proposer<'a> {
         }
     }
 
-    /// Returns true if a command would close the round's tailnet, or lock the clients out.
+    /// Returns true if a command would close a tailnet in use, or lock the clients out.
     fn disturbs_test(&self, op: &Op) -> bool {
+        let tenant = self.tailnets.find(TENANT).map(|state| state.id().0);
+        let is_in_use = |id: u64| id == self.tailnet.0 || Some(id) == tenant;
         let limits_nodes = |settings: &pb::Settings| {
             settings.nodes_per_user_max > 0
                 || settings.nodes_per_key_max > 0
                 || settings.node_expiry_ms > 0
         };
-        matches!(op, Op::UpdateTailnet(update) if update.id == self.tailnet.0)
-            || matches!(op, Op::DeleteTailnet(delete) if delete.id == self.tailnet.0)
+        matches!(op, Op::UpdateTailnet(update) if is_in_use(update.id))
+            || matches!(op, Op::DeleteTailnet(delete) if is_in_use(delete.id))
             || matches!(op, Op::SetAcmeMode(set) if set.mode() == pb::AcmeMode::TlsOnly)
             || matches!(op, Op::SetAcmeProgress(set)
                 if set.progress.iter().any(|progress| progress.certificate.is_some()))
