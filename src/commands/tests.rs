@@ -200,7 +200,7 @@ fn the_version_has_no_empty_lines() {
 #[test]
 fn the_program_answers_to_both_names() {
     let (code, out, _) = call(&environment(&[]), "/usr/bin/headscale version", "");
-    assert_eq!((code, out.lines().next()), (0, Some("headscale version 0.29.2+hydrascale.0.1.0")));
+    assert_eq!((code, out.lines().next()), (0, Some("headscale version 0.29.2+hydrascale.0.2.0")));
     let (code, out, _) = call(&environment(&[]), "headscale completion bash", "");
     assert!(code == 0 && out.contains("_headscale()"), "{code}");
     let (code, out, _) = call(&environment(&[]), "hydrascale -h", "");
