@@ -37,7 +37,9 @@ pub(crate) fn run(tier: Tier, seed: u64, planted: Option<Bug>) -> Report {
 fn plan(tier: Tier, seed: u64) -> Plan {
     match tier {
         Tier::Liveness => Plan::of_liveness(seed),
-        Tier::Log | Tier::Cluster | Tier::Attacker | Tier::Tailnets => Plan::of(seed),
+        Tier::Log | Tier::Cluster | Tier::Attacker | Tier::Tailnets | Tier::Netmaps => {
+            Plan::of(seed)
+        }
     }
 }
 

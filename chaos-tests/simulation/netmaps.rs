@@ -5,7 +5,7 @@ mod administrator;
 mod client;
 mod committed;
 mod credentials;
-mod local;
+pub(crate) mod local;
 mod netmap;
 mod probes;
 mod services;

@@ -66,11 +66,13 @@ pub(crate) enum Tier {
     Attacker,
     /// Several tailnets, which must not affect each other.
     Tailnets,
+    /// Map streams of one replica, without a network.
+    Netmaps,
 }
 
 impl Tier {
-    pub(crate) const ALL: [Self; 5] =
-        [Self::Log, Self::Attacker, Self::Tailnets, Self::Cluster, Self::Liveness];
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Log, Self::Attacker, Self::Tailnets, Self::Netmaps, Self::Cluster, Self::Liveness];
 
     pub(crate) const fn name(self) -> &'static str {
         match self {
@@ -79,6 +81,7 @@ impl Tier {
             Self::Liveness => "liveness",
             Self::Attacker => "attacker",
             Self::Tailnets => "tailnets",
+            Self::Netmaps => "netmaps",
         }
     }
 
@@ -88,6 +91,7 @@ impl Tier {
             Self::Cluster | Self::Liveness => return cluster::run(self, seed, planted),
             Self::Attacker => return attacker::run(seed, planted),
             Self::Tailnets => return tailnets::run(seed, planted),
+            Self::Netmaps => return crate::netmaps::local::report(seed, planted),
             Self::Log => {}
         }
         plant(planted);
@@ -108,7 +112,9 @@ impl Tier {
                 return cluster::shrink_and_save(self, failed, planted);
             }
             Self::Attacker => return attacker::shrink(failed, planted),
-            Self::Tailnets => return format!("{failed}\nThis tier does not shrink its logs."),
+            Self::Tailnets | Self::Netmaps => {
+                return format!("{failed}\nThis tier does not shrink its logs.");
+            }
             Self::Log => {}
         }
         plant(planted);

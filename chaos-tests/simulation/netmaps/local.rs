@@ -12,7 +12,7 @@ use hydrascale_generator::Generator;
 use hydrascale_net::blocking;
 use hydrascale_net::clock::block_on_paused;
 use hydrascale_netmap::NetmapInput;
-use hydrascale_planted::plant;
+use hydrascale_planted::{Bug, plant};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::State;
@@ -26,7 +26,7 @@ use tokio::time::{sleep, timeout};
 use super::netmap::{Netmap, Paths, Viewer};
 use super::session::{Body, Session, WIDE_WINDOW};
 use super::{Services, administrator};
-use crate::series::{chosen_bug, number};
+use crate::series::{Report, chosen_bug, number};
 
 /// Number of comparisons of all netmaps in one seed.
 const ROUNDS: u32 = 150;
@@ -196,6 +196,14 @@ fn run(seed: u64) -> Result<usize, String> {
     }))
 }
 
+/// Runs one seed, with a bug if one is given.
+pub(crate) fn report(seed: u64, planted: Option<Bug>) -> Report {
+    plant(planted);
+    let violations = Vec::from_iter(run(seed).err());
+    plant(None);
+    Report { seed, violations, ..Report::default() }
+}
+
 fn run_all(seeds: impl Iterator<Item = u64>) {
     let mut grants = 0;
     let mut failures = Vec::new();
@@ -212,22 +220,6 @@ fn run_all(seeds: impl Iterator<Item = u64>) {
 #[test]
 fn streams_of_one_replica_follow_generated_commands() {
     run_all(1..5);
-}
-
-#[test]
-#[ignore = "run by `make planted`"]
-fn a_planted_wrong_delta_is_found_on_one_replica() {
-    for bug in [
-        "removal-omitted",
-        "filter-not-resent",
-        "last-peers-kept",
-        "rule-audience-omitted",
-        "user-viewers-omitted",
-        "service-viewers-omitted",
-    ] {
-        plant(Some(bug));
-        assert!((1..20).any(|seed| run(seed).is_err()), "{bug:?}");
-    }
 }
 
 #[test]
