@@ -92,6 +92,7 @@ async fn join(cluster: &Cluster, key: &str, number: u32) -> Result<Tailscaled> {
         auth_key: key.to_owned(),
         user: FIRST_USER + number,
         scratch: scratch.to_owned(),
+        host: None,
     };
     let client = Tailscaled::start(Program::Tailscale, &options).await?;
     client.up(&format!("--auth-key={key}")).await?;

@@ -6,13 +6,11 @@ use anyhow::{Context as _, Result, ensure};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpStream, UnixStream},
-    process::Command,
 };
 
 use crate::cluster::Tls;
-use crate::network::address::{
-    BALANCER_IP, CLIENT_PORT, REDIRECT_PORT, balancer_address, replica_ip,
-};
+use crate::network::address::{BALANCER_IP, CLIENT_PORT, REDIRECT_PORT, replica_ip};
+use crate::network::sites::Host;
 use crate::process::Process;
 use crate::program::Program;
 use crate::runner::Context;
@@ -41,29 +39,49 @@ impl Balancer {
 
     /// Like [`Self::start`], with TLS set up as the comments of the configuration describe.
     pub async fn start_with(context: &Context, tls: Tls) -> Result<Self> {
-        Self::launch(context, tls, REPLICAS.len()).await
+        Self::launch(context, None, tls, &[0, 1, 2]).await
     }
 
     /// Like [`Self::start`], for three or more replicas.
     pub async fn start_for(context: &Context, replicas: usize) -> Result<Self> {
-        Self::launch(context, Tls::Off, replicas).await
+        Self::launch(context, None, Tls::Off, &Vec::from_iter(0..replicas)).await
     }
 
-    async fn launch(context: &Context, tls: Tls, replicas: usize) -> Result<Self> {
-        let socket = context.scratch().join("haproxy.sock");
-        let configuration = context.scratch().join("haproxy.cfg");
+    /// Starts the balancer of a site, which prefers the first of three or more `replicas`. Its other
+    /// methods identify a replica by its position in that list.
+    pub async fn start_on(
+        context: &Context,
+        host: &Host,
+        tls: Tls,
+        replicas: &[usize],
+    ) -> Result<Self> {
+        Self::launch(context, Some(host), tls, replicas).await
+    }
+
+    async fn launch(
+        context: &Context,
+        host: Option<&Host>,
+        tls: Tls,
+        replicas: &[usize],
+    ) -> Result<Self> {
+        let ip = host.map_or(BALANCER_IP, Host::ip);
+        let suffix = host.map(|_| format!("-{ip}")).unwrap_or_default();
+        let path = |ending: &str| context.scratch().join(format!("haproxy{suffix}.{ending}"));
+        let socket = path("sock");
+        let configuration = path("cfg");
         fs::write(&configuration, configuration_for(replicas))?;
-        let mut command = Command::new(Program::Haproxy.path());
+        let mut command = Host::command_on(host, Program::Haproxy.path());
         command
             .arg("-f")
             .arg(configuration)
-            .env("HYDRASCALE_FRONT", balancer_address().to_string())
+            .env("HYDRASCALE_FRONT", format!("{ip}:{CLIENT_PORT}"))
+            .envs(host.map(|_| ("HYDRASCALE_PREFER_FIRST", "1")))
             .env("HYDRASCALE_HAPROXY_SOCKET", &socket);
-        for (index, name) in REPLICAS.into_iter().enumerate() {
+        for (name, &index) in REPLICAS.into_iter().zip(replicas) {
             command.env(name, format!("{}:{CLIENT_PORT}", replica_ip(index)));
         }
         if tls != Tls::Off {
-            command.env("HYDRASCALE_REDIRECT", format!("{BALANCER_IP}:{REDIRECT_PORT}"));
+            command.env("HYDRASCALE_REDIRECT", format!("{ip}:{REDIRECT_PORT}"));
         }
         match tls {
             Tls::Off => {}
@@ -76,17 +94,17 @@ impl Balancer {
                 command.env("HYDRASCALE_FRONT_TLS", format!("ssl crt {}", file.display()));
             }
         }
-        let log = context.scratch().join("haproxy.log");
+        let log = path("log");
         let process = Process::start("haproxy", command, &log)?;
         // HAProxy opens its listeners one after the other, the admin socket after the client port.
         let listens = async || {
             UnixStream::connect(&socket).await.ok()?;
-            TcpStream::connect(balancer_address()).await.ok()
+            TcpStream::connect((ip, CLIENT_PORT)).await.ok()
         };
         wait::until("haproxy is listening", Duration::from_secs(5), listens)
             .await
             .with_context(|| format!("see {}", log.display()))?;
-        Ok(Self { process, socket, replicas })
+        Ok(Self { process, socket, replicas: replicas.len() })
     }
 
     /// Returns the control URL for clients.
@@ -190,10 +208,10 @@ impl Balancer {
 }
 
 /// Returns the shipped configuration, with a line in each backend for each further replica.
-fn configuration_for(replicas: usize) -> String {
+fn configuration_for(replicas: &[usize]) -> String {
     let last = "    server c \"${REPLICA_C-192.0.2.13:8080}\" check\n";
     let line = |index| format!("    server r{index} {}:{CLIENT_PORT} check\n", replica_ip(index));
-    let further: String = (REPLICAS.len()..replicas).map(line).collect();
+    let further: String = replicas.iter().copied().skip(REPLICAS.len()).map(line).collect();
     CONFIGURATION.replace(last, &format!("{last}{further}"))
 }
 

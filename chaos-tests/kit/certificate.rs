@@ -7,7 +7,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 
-use crate::network::address::{REPLICAS_MAX, replica_ip};
+use crate::network::address::{BALANCER_IP, CONTROL_NAME, REPLICAS_MAX, replica_ip};
 
 /// Second name of the certificate. Clients use some features only with a server in this domain.
 pub const HOSTED_NAME: &str = "scenario.tailscale.com";
@@ -20,6 +20,13 @@ const BOTH: &str = "tls.pem";
 /// Creates a certificate for `name`, an IP address or host name, in files below `scratch`.
 pub fn make(scratch: &Path, name: &str) -> Result<()> {
     write(scratch, vec![name.to_owned(), HOSTED_NAME.to_owned()])
+}
+
+/// Like [`make`], for the names of all sites and the addresses of all replicas.
+pub(crate) fn make_for_sites(scratch: &Path) -> Result<()> {
+    let addresses = (0..REPLICAS_MAX).map(replica_ip).chain([BALANCER_IP]);
+    let names = addresses.map(|address| address.to_string()).chain([format!("*.{CONTROL_NAME}")]);
+    write(scratch, names.collect())
 }
 
 /// Creates a certificate for the addresses of all replicas in [`relay_dir`].

@@ -96,7 +96,10 @@ impl Cluster {
         let copy = context.scratch().join(EXECUTABLE);
         link_executable(executable, &copy)?;
         if matches!(options.tls, Tls::Replicas | Tls::Balancer) {
-            certificate::make(context.scratch(), &BALANCER_IP.to_string())?;
+            match options.sites {
+                [] => certificate::make(context.scratch(), &BALANCER_IP.to_string())?,
+                _ => certificate::make_for_sites(context.scratch())?,
+            }
         }
         if options.trusted_relays {
             certificate::make_for_relays(context.scratch())?;

@@ -8,6 +8,7 @@ use anyhow::Result;
 
 use crate::network::address::{REPLICAS_MAX, STUN_PORT, replica_ip};
 use crate::network::netns::ip;
+use crate::network::sites::Host;
 
 /// Pins the client of `user` to the relay of replica `home`: STUN to all others is unreachable.
 pub fn pin(user: u32, home: usize) -> Result<()> {
@@ -41,6 +42,12 @@ pub fn forbid_direct_paths(user: u32) -> Result<()> {
     let rule = |rest: &str| ip(&format!("rule add uidrange {user}-{user} ipproto udp {rest}"));
     rule(&format!("pref 20 dport {STUN_PORT} lookup local"))?;
     rule("pref 30 unreachable")
+}
+
+/// Like [`forbid_direct_paths`], for the client on a host at a site.
+pub(crate) fn forbid_direct_paths_on(host: &Host) -> Result<()> {
+    host.configure(&format!("rule add pref 20 ipproto udp dport {STUN_PORT} lookup main"))?;
+    host.configure("rule add pref 30 ipproto udp unreachable")
 }
 
 /// Blocks the UDP of the client of `user` to the addresses of replicas. Its peers announce every

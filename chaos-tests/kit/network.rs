@@ -5,3 +5,4 @@ pub mod blocked;
 pub mod links;
 pub mod netns;
 pub mod proxy;
+pub mod sites;

@@ -42,7 +42,7 @@ impl Rest {
         Self::with_client(cluster, "https", http).await
     }
 
-    async fn with_client(
+    pub(crate) async fn with_client(
         cluster: &Cluster,
         scheme: &'static str,
         http: reqwest::ClientBuilder,

@@ -13,7 +13,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::{clients::LocalApi, wait};
+use crate::{clients::LocalApi, network::sites::Host, wait};
 
 /// Port of the web server.
 pub const PORT: u16 = 80;
@@ -30,14 +30,23 @@ const ATTEMPT_LIMIT: Duration = Duration::from_secs(4);
 /// 127.0.0.1. It runs until the scenario ends.
 pub async fn serve() -> Result<()> {
     for port in [PORT, SECOND_PORT] {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
-        tokio::spawn(async move {
-            while let Ok((wire, _)) = listener.accept().await {
-                tokio::spawn(answer(wire));
-            }
-        });
+        tokio::spawn(accept(TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?));
     }
     Ok(())
+}
+
+/// Like [`serve`], on all addresses of a host at a site.
+pub fn serve_on(host: &Host) -> Result<()> {
+    for port in [PORT, SECOND_PORT] {
+        tokio::spawn(accept(host.listen(Ipv4Addr::UNSPECIFIED, port)?));
+    }
+    Ok(())
+}
+
+async fn accept(listener: TcpListener) {
+    while let Ok((wire, _)) = listener.accept().await {
+        tokio::spawn(answer(wire));
+    }
 }
 
 /// Answers the requests of a connection until it ends.

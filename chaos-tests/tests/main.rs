@@ -23,6 +23,7 @@ mod policy;
 mod predecessor;
 mod proxies;
 mod quorum;
+mod regions;
 mod repair;
 mod rescue;
 mod rolling;
@@ -61,6 +62,7 @@ fn main() -> ExitCode {
         predecessor::group(),
         proxies::group(),
         quorum::group(),
+        regions::group(),
         repair::group(),
         rescue::group(),
         rolling::group(),

@@ -10,6 +10,7 @@ use std::{
 use anyhow::{Context as _, Result};
 use tokio::process::Command;
 
+use crate::network::sites::Host;
 use crate::{Context, certificate, homes};
 
 /// User id of the next client.
@@ -29,6 +30,8 @@ pub struct ClientOptions {
     pub user: u32,
     /// Parent directory of the client's files.
     pub scratch: PathBuf,
+    /// Host of the process, on a network with sites.
+    pub host: Option<Host>,
 }
 
 impl ClientOptions {
@@ -40,6 +43,7 @@ impl ClientOptions {
             auth_key: auth_key.to_owned(),
             user: NEXT_USER.fetch_add(1, Ordering::Relaxed),
             scratch: context.scratch().to_owned(),
+            host: None,
         }
     }
 
@@ -50,7 +54,11 @@ impl ClientOptions {
 
     /// Blocks the client's direct paths.
     pub fn relay_only(self) -> Result<Self> {
-        homes::forbid_direct_paths(self.user).map(|()| self)
+        match &self.host {
+            Some(host) => homes::forbid_direct_paths_on(host)?,
+            None => homes::forbid_direct_paths(self.user)?,
+        }
+        Ok(self)
     }
 
     /// Creates the client's home directory and makes the client's user its owner.
@@ -74,7 +82,7 @@ impl ClientOptions {
     /// the device of the default route, which does not exist here.
     pub(super) fn command(&self, program: &Path, home: &Path) -> Command {
         let user = self.user.to_string();
-        let mut command = Command::new("setpriv");
+        let mut command = Host::command_on(self.host.as_ref(), "setpriv");
         command
             .args(["--reuid", &user, "--regid", &user, "--groups", &user])
             .args(["--inh-caps", "+net_admin", "--ambient-caps", "+net_admin", "--"])

@@ -8,6 +8,7 @@ use crate::network::address::{
     STUN_PORT, balancer_address, replica_ip,
 };
 use crate::network::links;
+use crate::network::sites::{self, Site};
 
 /// MagicDNS suffix of the tailnet under test.
 pub(super) const BASE_DOMAIN: &str = "tail.test";
@@ -99,6 +100,9 @@ pub struct Options {
     pub expect: Option<usize>,
     /// Size in MiB of a separate disk for each data directory; `None` for a plain directory.
     pub disk_mib: Option<u32>,
+    /// Site and zone of each replica, on a network that has [their hosts](sites::Network::add_replicas).
+    /// Empty without such a network.
+    pub sites: &'static [Site],
 }
 
 impl Options {
@@ -122,6 +126,7 @@ impl Options {
         leap: false,
         expect: None,
         disk_mib: None,
+        sites: &[],
     };
 }
 
@@ -162,6 +167,11 @@ pub(super) fn text(index: usize, name: &str, dir: &Path, options: &Options) -> S
         None if index == 0 => String::new(),
         None => "\n  join_token_file: join-token".to_owned(),
     };
+    let zone = options
+        .sites
+        .get(index)
+        .map(|site| format!("\n  zone: {}", sites::NAMES[*site]))
+        .unwrap_or_default();
     // The PROXY protocol is optional, because tests also connect directly, from the same addresses.
     format!(
         "server_url: {url}
@@ -190,7 +200,7 @@ cluster:
   data_dir: data
   replica_name: {name}
   peer_listen_addr: {address}:{PEER_PORT}
-  peer_advertise_addr: {advertised}:{PEER_PORT}{place}{cluster_lines}
+  peer_advertise_addr: {advertised}:{PEER_PORT}{place}{zone}{cluster_lines}
   raft:
     timing_multiplier: {timing_multiplier}{snapshots}{relay}
 {blocks}"

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::log::{Log, Mark};
 use crate::network::address::{BALANCER_IP, CLIENT_PORT, METRICS_PORT, replica_ip};
-use crate::network::{links, netns};
+use crate::network::{links, netns, sites::Host};
 use crate::process::{Process, Signal};
 use crate::program::Program;
 use crate::{certificate, http, wait};
@@ -45,6 +45,8 @@ pub struct Replica {
     executable: PathBuf,
     process: Option<Process>,
     starts: usize,
+    /// Host of the process, on a network with sites.
+    host: Option<Host>,
     /// Hosts file of this replica, if it has one.
     hosts: Option<PathBuf>,
     /// File that controls the replica's wall clock; `None` if it uses the system clock.
@@ -106,6 +108,7 @@ impl Replica {
         let replica = Self {
             index,
             name: (*name).to_owned(),
+            host: options.sites.get(index).map(|_| Host::at(root, replica_ip(index))),
             hosts,
             clock,
             slow_sync: slow_sync.transpose()?,
@@ -266,9 +269,9 @@ impl Replica {
     /// Returns the command that starts the program, without its arguments.
     fn launcher(&self) -> Command {
         if self.hosts.is_none() && self.clock.is_none() {
-            return Command::new(&self.executable);
+            return Host::command_on(self.host.as_ref(), &self.executable);
         }
-        let mut command = Command::new("unshare");
+        let mut command = Host::command_on(self.host.as_ref(), "unshare");
         command.arg("--mount");
         if let Some(hosts) = &self.hosts {
             command.args(["sh", "-c", WITH_HOSTS, "sh"]).arg(hosts);
@@ -366,7 +369,7 @@ impl Replica {
 
     /// Runs a command line against this replica and returns its JSON output.
     pub async fn command(&self, words: &[&str]) -> Result<Value> {
-        let mut command = Command::new(&self.executable);
+        let mut command = Host::command_on(self.host.as_ref(), &self.executable);
         command
             .args(words)
             .args(["--output", "json", "--force"])

@@ -15,6 +15,7 @@ use std::{
     env,
     ffi::OsStr,
     fs,
+    net::Ipv4Addr,
     path::Path,
     process::{Command, ExitCode, Stdio},
 };
@@ -121,14 +122,7 @@ fn unmount_below(dir: &Path) -> Result<()> {
 /// `clients` is mounted at [`CLIENTS`].
 pub fn set_up(scratch: &Path, clients: &Path) -> Result<()> {
     ip("link set lo up")?;
-    // Without a non-loopback address the Go clients assume that they are offline.
-    ip("link add a0 type veth peer name b0")?;
-    ip(&format!("addr add {BALANCER_IP}/24 dev a0"))?;
-    for index in 0..REPLICAS_MAX {
-        ip(&format!("addr add {}/24 dev a0", replica_ip(index)))?;
-    }
-    ip("link set a0 up")?;
-    ip("link set b0 up")?;
+    add_addresses()?;
     ip(&format!("rule add pref {LOCAL_TABLE_PREFERENCE} lookup local"))?;
     ip("rule del pref 0")?;
 
@@ -141,6 +135,23 @@ pub fn set_up(scratch: &Path, clients: &Path) -> Result<()> {
     let resolv_conf = scratch.join("resolv.conf");
     fs::write(&resolv_conf, "nameserver 127.0.0.1\n")?;
     bind(&resolv_conf, Path::new(RESOLV_CONF))
+}
+
+/// Gives this namespace the addresses of the balancer and all replicas.
+pub(super) fn add_addresses() -> Result<()> {
+    // Without a non-loopback address the Go clients assume that they are offline.
+    ip("link add a0 type veth peer name b0")?;
+    ip(&format!("addr add {BALANCER_IP}/24 dev a0"))?;
+    for index in 0..REPLICAS_MAX {
+        ip(&format!("addr add {}/24 dev a0", replica_ip(index)))?;
+    }
+    ip("link set a0 up")?;
+    ip("link set b0 up")
+}
+
+/// Undoes [`add_addresses`].
+pub(super) fn remove_addresses() -> Result<()> {
+    ip("link del a0")
 }
 
 /// Makes closed TCP connections release their port at once. A load that opens thousands of
@@ -173,6 +184,16 @@ pub fn add_host(name: &str, address: &str) -> Result<()> {
     Ok(fs::write(HOSTS, format!("{known}\n{address} {name}\n"))?)
 }
 
+/// Makes `name` resolve to exactly these addresses inside the namespace.
+pub(crate) fn set_host(name: &str, addresses: &[Ipv4Addr]) -> Result<()> {
+    ensure!(is_inside(), "this process is outside the namespace");
+    let known = fs::read_to_string(HOSTS)?;
+    let others = known.lines().filter(|line| line.split(' ').nth(1) != Some(name));
+    let mut lines: Vec<_> = others.map(str::to_owned).collect();
+    lines.extend(addresses.iter().map(|address| format!("{address} {name}")));
+    Ok(fs::write(HOSTS, lines.join("\n") + "\n")?)
+}
+
 fn bind(what: &Path, here: &Path) -> Result<()> {
     run(Command::new("mount").arg("--bind").arg(what).arg(here))
 }
@@ -188,7 +209,7 @@ pub fn ip(words: &str) -> Result<()> {
     run(Command::new("ip").args(words.split_whitespace()))
 }
 
-fn run(command: &mut Command) -> Result<()> {
+pub(super) fn run(command: &mut Command) -> Result<()> {
     let done = command.stdin(Stdio::null()).output().with_context(|| format!("run {command:?}"))?;
     let complaint = String::from_utf8_lossy(&done.stderr).trim().to_owned();
     ensure!(done.status.success(), "{command:?} failed: {complaint}");

@@ -144,6 +144,7 @@ async fn join(context: &Context, name: &str, user: u32, key: &str) -> Result<Arc
         auth_key: key.to_owned(),
         user,
         scratch: context.scratch().to_owned(),
+        host: None,
     };
     let daemon = Tailscaled::start(Program::Tailscale, &options).await?;
     daemon.up(&format!("--auth-key={key}")).await?;
