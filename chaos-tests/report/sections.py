@@ -80,12 +80,13 @@ def long_runs(results):
     yield prose(
         f"""Results of `make chaos-long`: {len(runs)} runs ({', '.join(f'{n} {verdict}' for verdict, n in verdicts.items())}). Each
         run has at least 45 s of faults, at the default timing. To repeat a run: `chaos run --time 45 --seed SEED --voters
-        VOTERS --workload WORKLOADS --nemesis A,B,C,D`, with the nemeses in any order."""
+        VOTERS --workload WORKLOADS --nemesis A,B,C,D`, with the nemeses in any order, and with `--sites` if the run had sites."""
     )
     keys = ["ok", "failed", "unknown", "leader_changes", "snapshots", "conclusion"]
     faults = lambda run: ", ".join(f"{name} {count}" for name, count in run["faults"])
-    rows = [(str(run["seed"]), run["voters"], run["workloads"], faults(run), *(run[key] for key in keys)) for run in runs]
-    head = ["seed", "voters", "workloads", "faults injected", "ok", "failed", "unknown", "leader changes", "snapshots installed"]
+    setup = lambda run: (str(run["seed"]), run["voters"], "yes" if run.get("sites") else "no", run["workloads"])
+    rows = [(*setup(run), faults(run), *(run[key] for key in keys)) for run in runs]
+    head = ["seed", "voters", "sites", "workloads", "faults injected", "ok", "failed", "unknown", "leader changes", "snapshots installed"]
     yield table([*head, "verdict"], rows)
     held = defaultdict(list)
     for checker, count in (pair for run in runs for pair in run["held"]):

@@ -12,6 +12,8 @@ use anyhow::{Context as _, Result, ensure};
 use hydrascale_kit::cluster::{Cluster, Options, Replica};
 use hydrascale_kit::log::Mark;
 use hydrascale_kit::network::links::{Links, client_link_address};
+use hydrascale_kit::network::sites::Network;
+use hydrascale_kit::regions::Regions;
 use hydrascale_kit::runner::Context;
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -76,6 +78,8 @@ pub struct Plan {
     pub voters: usize,
     /// Factor for Raft's timers.
     pub timing_multiplier: u32,
+    /// True if the replicas are on three continents, with lossy links.
+    pub sites: bool,
 }
 
 impl Plan {
@@ -106,6 +110,7 @@ impl Plan {
             slow_sync: any(|one| one == Nemesis::SlowDisk),
             balanced_relays: Workload::Connections.is_in(&self.workloads),
             disk_mib: any(|one| one == Nemesis::DiskFull).then_some(DISK_MIB),
+            sites: if self.sites { Regions::OPTIONS.sites } else { &[] },
             ..Options::PRODUCTION
         }
     }
@@ -114,8 +119,7 @@ impl Plan {
 /// Performs a run and writes its history, without checking it.
 pub async fn run(context: &Context, plan: &Plan, history: &Path) -> Result<()> {
     let mut random = StdRng::seed_from_u64(plan.seed);
-    // One more for the additional replica of the nemesis `churn`.
-    let links = Links::start(plan.voters + 1).await?;
+    let (_network, links) = start_links(context, plan).await?;
     let mut services = Services::start(context, &plan.workloads).await?;
     let options = services.configure(plan.options());
     let mut cluster = Cluster::start_with(context, plan.voters, options).await?;
@@ -160,6 +164,22 @@ pub async fn run(context: &Context, plan: &Plan, history: &Path) -> Result<()> {
     }
     recorder.compared(difference);
     recorder.finish()
+}
+
+/// Starts the proxies, and below them the network with sites if the plan has one.
+async fn start_links(context: &Context, plan: &Plan) -> Result<(Option<Network>, Links)> {
+    if !plan.sites {
+        // One more for the additional replica of the nemesis `churn`.
+        return Ok((None, Links::start(plan.voters + 1).await?));
+    }
+    ensure!(
+        !Workload::Acme.is_in(&plan.workloads),
+        "replicas at sites cannot reach the authority of the workload acme; omit it or --sites"
+    );
+    let network = Network::continents(context)?;
+    network.add_loss_and_jitter();
+    let links = Links::start_at_sites(&network, plan.options().sites).await?;
+    Ok((Some(network), links))
 }
 
 /// Phase with faults.

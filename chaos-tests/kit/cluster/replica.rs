@@ -216,6 +216,11 @@ impl Replica {
         replica_ip(self.index)
     }
 
+    /// Returns the host of the replica, on a network with sites.
+    pub const fn host(&self) -> Option<&Host> {
+        self.host.as_ref()
+    }
+
     /// Returns the address for clients.
     pub fn client_address(&self) -> SocketAddr {
         SocketAddr::from((self.ip(), CLIENT_PORT))

@@ -5,17 +5,21 @@ use std::net::{Ipv4Addr, SocketAddr};
 use anyhow::Result;
 
 use super::netns::ip;
+use super::sites::Host;
 
 /// Unused address with a fixed neighbour entry: packets that are routed to it leave through `a0` and
 /// are lost. A `blackhole` rule would report an error to the sender instead.
 const ABSENT_ROUTER: &str = "10.99.0.254";
 /// Routing table whose only route leads to [`ABSENT_ROUTER`].
 const LOSS_TABLE: u32 = 7;
+/// Rule with which a host at a site sends nothing.
+const SILENCE: &str = "pref 5 blackhole";
 
 /// Active routing rules. They are removed when this value is dropped.
 #[derive(Default)]
 pub struct Blocked {
     rules: Vec<String>,
+    silenced: Vec<Host>,
 }
 
 impl Blocked {
@@ -26,6 +30,13 @@ impl Blocked {
         ip(&format!("route replace 10.99.0.0/24 via {ABSENT_ROUTER} dev a0 table {LOSS_TABLE}"))?;
         self.add(&format!("to {host} lookup {LOSS_TABLE}"))?;
         self.add(&format!("from {host} lookup {LOSS_TABLE}"))
+    }
+
+    /// Like [`Self::drop_packets`], for a host at a site. It no longer answers the test either.
+    pub fn silence(&mut self, host: &Host) -> Result<()> {
+        host.configure(&format!("rule add {SILENCE}"))?;
+        self.silenced.push(host.clone());
+        Ok(())
     }
 
     /// Makes connections and datagrams to `address` fail at once.
@@ -46,6 +57,9 @@ impl Blocked {
 
 impl Drop for Blocked {
     fn drop(&mut self) {
+        for host in &self.silenced {
+            let _ = host.configure(&format!("rule del {SILENCE}"));
+        }
         for rule in &self.rules {
             // A rule that stays makes the next scenario fail.
             let _ = ip(&format!("rule del {rule}"));

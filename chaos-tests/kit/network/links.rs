@@ -20,6 +20,7 @@ use anyhow::{Context as _, Result};
 
 use super::address::{CLIENT_PORT, PEER_PORT, replica_ip};
 use super::proxy::{Flow, Modes, Proxy};
+use super::sites::{Network, Site, via, via_server};
 
 /// Ordered pairs (from, to) of replicas between which the network is blocked.
 pub type BlockedPairs = BTreeSet<(usize, usize)>;
@@ -74,6 +75,24 @@ impl Links {
         let mut client_links = Vec::new();
         for to in 0..size {
             let target = SocketAddr::from((replica_ip(to), CLIENT_PORT));
+            client_links.push(Proxy::start(client_link_address(to)?, target).await?);
+        }
+        Ok(Self { proxies, client_links })
+    }
+
+    /// Like [`Self::start`], for replicas at these sites, whose hosts it adds to the network. Each proxy
+    /// is at the site of its caller, so its own connections cross the links between the sites.
+    pub async fn start_at_sites(network: &Network, sites: &[Site]) -> Result<Self> {
+        let hosts = network.add_replicas(sites)?;
+        let mut proxies = BTreeMap::new();
+        for (from, to) in pairs(sites.len()) {
+            let target = via_server(sites[from], (replica_ip(to), PEER_PORT).into());
+            let listener = hosts[from].listen(proxy_address(from, to)?, PEER_PORT)?;
+            proxies.insert((from, to), Proxy::with_listener(listener, target)?);
+        }
+        let mut client_links = Vec::new();
+        for (to, site) in sites.iter().enumerate() {
+            let target = via(*site, (replica_ip(to), CLIENT_PORT).into());
             client_links.push(Proxy::start(client_link_address(to)?, target).await?);
         }
         Ok(Self { proxies, client_links })

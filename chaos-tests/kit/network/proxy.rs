@@ -31,6 +31,11 @@ impl Proxy {
         let listener = TcpListener::bind(address)
             .await
             .with_context(|| format!("proxy cannot listen on {address}"))?;
+        Self::with_listener(listener, target)
+    }
+
+    /// Like [`Self::start`], with an open listener.
+    pub(super) fn with_listener(listener: TcpListener, target: SocketAddr) -> Result<Self> {
         let address = listener.local_addr()?;
         let (modes, receiver) = watch::channel(Modes::default());
         let mut task = JoinSet::new();

@@ -24,6 +24,7 @@ use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},
     path::PathBuf,
     sync::Arc,
+    time::Duration,
 };
 
 use anyhow::{Context as _, Result, ensure};
@@ -167,6 +168,13 @@ impl Network {
                 self.set_link(one, other, link);
             }
         }
+    }
+
+    /// Gives all links between sites 1 % loss and up to 20 ms of jitter, in each direction.
+    pub fn add_loss_and_jitter(&self) {
+        self.change_links(|link| {
+            *link = Link { loss: 0.01, jitter: Duration::from_millis(20), ..*link }
+        });
     }
 
     /// Replaces the link between a host and its site.

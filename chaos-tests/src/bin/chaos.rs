@@ -91,6 +91,9 @@ struct RunArguments {
     /// Factor for Raft's timers (`cluster.raft.timing_multiplier`).
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10))]
     timing_multiplier: u32,
+    /// Place the replicas on three continents, with jitter and 1 % packet loss between them.
+    #[arg(long)]
+    sites: bool,
     /// New file for the history. Without it, the history is kept only if the run is not green.
     #[arg(long)]
     history: Option<PathBuf>,
@@ -125,6 +128,7 @@ fn fault_run(arguments: &RunArguments) -> ExitCode {
         seed: arguments.seed.unwrap_or_else(|| u64::from(rand::random::<u32>())),
         voters: usize::from(arguments.voters),
         timing_multiplier: arguments.timing_multiplier,
+        sites: arguments.sites,
     };
     let history = arguments.history.clone();
     runner::alone("chaos", plan.seed, move |context| {

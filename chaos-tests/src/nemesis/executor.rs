@@ -66,7 +66,10 @@ impl<'a> Executor<'a> {
                 }
                 Fault::Pause(victim) => self.signal(*victim, Signal::Stop).await?,
                 Fault::DeadHost(victim) => {
-                    self.blocked.drop_packets(replica_ip(*victim))?;
+                    match self.cluster.replica(*victim)?.host() {
+                        Some(host) => self.blocked.silence(host)?,
+                        None => self.blocked.drop_packets(replica_ip(*victim))?,
+                    }
                     self.signal(*victim, Signal::Stop).await?;
                 }
                 Fault::SlowDisk(victim, delay) => {

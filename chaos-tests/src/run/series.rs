@@ -143,6 +143,7 @@ impl Series {
             .args(["--time", &SECONDS.to_string(), "--seed", &draw.seed.to_string()])
             .args(["--voters", &draw.voters.to_string(), "--history"])
             .arg(&history)
+            .args(draw.sites.then_some("--sites"))
             .status()?;
         let read = history::read(&history).with_context(|| {
             format!("read the history of the run with seed {} ({status})", draw.seed)
@@ -209,6 +210,7 @@ fn draws(seed: u64, runs: u64) -> Vec<RunParameters> {
             seed: seed + number,
             voters: if number % 2 == 0 { 3 } else { 5 },
             workloads: if number % 5 == 4 { LOCK_AND_ACME } else { "all" },
+            sites: matches!(number % 5, 0 | 2),
             nemeses,
         });
     }
@@ -234,6 +236,7 @@ mod tests {
         let distinct = |one: &RunParameters| BTreeSet::from_iter(&one.nemeses).len() == NEMESES;
         assert!(all.iter().all(distinct));
         assert_eq!(all.iter().filter(|one| one.voters == 5).count(), 10);
+        assert_eq!(all.iter().filter(|one| one.sites && one.voters == 5).count(), 4);
     }
 
     #[test]

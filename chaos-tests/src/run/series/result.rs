@@ -24,6 +24,7 @@ pub(super) struct RunParameters {
     pub(super) voters: usize,
     /// Value of `--workload`.
     pub(super) workloads: &'static str,
+    pub(super) sites: bool,
     pub(super) nemeses: Vec<Nemesis>,
 }
 
@@ -34,6 +35,8 @@ pub(super) struct RunResult {
     pub(super) voters: usize,
     #[serde(default)]
     pub(super) workloads: String,
+    #[serde(default)]
+    pub(super) sites: bool,
     /// Commit of the executables, read before the first run.
     pub(super) commit: String,
     pub(super) ok: usize,
@@ -69,6 +72,7 @@ impl RunResult {
             seed: parameters.seed,
             voters: parameters.voters,
             workloads: parameters.workloads.to_owned(),
+            sites: parameters.sites,
             commit,
             ok: summary.count(Outcome::Ok),
             failed: summary.count(Outcome::Failed),
@@ -99,6 +103,7 @@ impl RunResult {
         let names = self.faults.iter().map(|(name, _)| name.as_str());
         (self.seed, self.voters) == (parameters.seed, parameters.voters)
             && self.workloads == parameters.workloads
+            && self.sites == parameters.sites
             && names.eq(parameters.nemeses.iter().map(|one| one.name()))
     }
 
@@ -122,6 +127,7 @@ mod tests {
             seed,
             voters,
             workloads: "all",
+            sites: false,
             nemeses: nemeses.to_vec(),
         };
         let both = [Nemesis::Kill, Nemesis::Bridge];

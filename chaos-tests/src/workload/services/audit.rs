@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Trusts the header, and keeps all records of a run.
-pub(super) const CONFIGURATION: &str = "trusted_proxies: [10.99.0.0/24, 127.0.0.0/8]
+pub(super) const CONFIGURATION: &str = "trusted_proxies: [10.0.0.0/8, 127.0.0.0/8]
 audit: {max_size_mib: 256}
 ";
 /// Private network of the addresses that name operations.

@@ -20,8 +20,9 @@ use crate::{
     workload::api::ApiRequest,
 };
 
-pub(super) const CONFIGURATION: &str = "webhooks: {allowed_networks: [127.3.0.2/32]}\n";
-const ADDRESS: &str = "127.3.0.2:8000";
+pub(super) const CONFIGURATION: &str = "webhooks: {allowed_networks: [10.99.0.1/32]}\n";
+/// Not a loopback address, which replicas at sites could not reach.
+const ADDRESS: &str = "10.99.0.1:8000";
 /// The endpoint answers one of this many requests with an error, so that events are sent again.
 const FAIL_EVERY: u64 = 8;
 /// Time limit for the delivery of all queued events, without faults.
