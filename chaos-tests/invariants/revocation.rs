@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// Time within which a revoked key stops working on all replicas (`deploy/docs/SECURITY.md`).
+/// Time within which a revoked key stops working for stale reads (`deploy/docs/SECURITY.md`).
 const KEY_BOUND: Duration = Duration::from_secs(1);
 /// Additional time for which a replica without a leader accepts keys for stale reads
 /// (`deploy/docs/LOGINS.md`).
@@ -47,11 +47,16 @@ impl Kind {
         match self {
             Self::ApiKey | Self::OauthToken if stale => KEY_BOUND.saturating_add(STALE_READS),
             Self::NodeKey | Self::User | Self::ScimUser if stale => STALE_MAPS,
-            Self::ApiKey | Self::OauthToken | Self::OauthClient | Self::User | Self::ScimUser => {
-                KEY_BOUND
-            }
             // Apply or a linearizable read decides about these, which leaves no time.
-            Self::PreAuthKey | Self::LoginLink | Self::NodeKey | Self::LockKey => Duration::ZERO,
+            Self::ApiKey
+            | Self::OauthToken
+            | Self::OauthClient
+            | Self::User
+            | Self::ScimUser
+            | Self::PreAuthKey
+            | Self::LoginLink
+            | Self::NodeKey
+            | Self::LockKey => Duration::ZERO,
         }
     }
 }
@@ -160,9 +165,9 @@ mod tests {
             (Kind::LoginLink, false, 10_000),
             (Kind::NodeKey, false, 10_000),
             (Kind::NodeKey, true, 910_000),
-            (Kind::ApiKey, false, 11_000),
+            (Kind::ApiKey, false, 10_000),
             (Kind::OauthToken, true, 21_000),
-            (Kind::OauthClient, true, 11_000),
+            (Kind::OauthClient, true, 10_000),
         ] {
             assert!(!is_late(kind, stale, 9_950, None), "{kind:?}");
             assert!(!is_late(kind, stale, last_ms, None), "{kind:?}");

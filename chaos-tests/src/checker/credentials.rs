@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn a_whole_life_holds() {
-        let life = vec![works(1), at(2, Revoke), works(3), refused(5), at(6, Restore), works(7)];
+        let life = vec![works(1), at(2, Revoke), works(2), refused(5), at(6, Restore), works(7)];
         assert_eq!(verdict(Kind::User, life), Verdict::Holds(1));
     }
 

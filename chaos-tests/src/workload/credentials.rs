@@ -18,8 +18,9 @@ use hydrascale_invariants::revocation::Kind;
 use hydrascale_kit::noise::fetch_server_key;
 use rand::{Rng as _, seq::IteratorRandom as _};
 use tokio::{
+    sync::watch,
     task::JoinSet,
-    time::{Instant, sleep, sleep_until},
+    time::{Instant, sleep_until, timeout},
 };
 
 use super::{client::Client, lock::Chain};
@@ -68,13 +69,17 @@ struct Issued {
     user: Option<String>,
 }
 
-/// Credentials of one kind that are in use, the newest first.
+/// Credentials of one kind that are in use.
 #[derive(Clone, Default)]
-struct Pool(Arc<Mutex<VecDeque<Credential>>>);
+struct Pool {
+    /// The newest first.
+    credentials: Arc<Mutex<VecDeque<Credential>>>,
+    last_revoked: watch::Sender<Option<Credential>>,
+}
 
 impl Pool {
     fn lock(&self) -> MutexGuard<'_, VecDeque<Credential>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.credentials.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -137,7 +142,7 @@ async fn administer(mut owner: Owner, pool: Pool) -> Result<()> {
     Ok(())
 }
 
-/// Revokes a credential and presents it at once, when other replicas are most likely to lag.
+/// Revokes a credential and has it presented to all replicas at once, while they may still lag.
 async fn revoke(owner: &mut Owner, issued: &mut Issued, pool: &Pool) {
     let credential = &issued.credential;
     let revoked = owner.change(&credential.name, Effect::Revoke, &issued.revoke);
@@ -147,21 +152,26 @@ async fn revoke(owner: &mut Owner, issued: &mut Issued, pool: &Pool) {
     if !issued.is_used_while_valid {
         pool.lock().push_front(credential.clone());
     }
-    let replica = owner.client.place();
-    proof::present(&mut owner.client, owner.kind, credential, replica).await;
+    pool.last_revoked.send_replace(Some(credential.clone()));
 }
 
 async fn keep_using(mut client: Client, kind: Kind, replica: usize, pool: Pool) -> Result<()> {
+    let mut revoked = pool.last_revoked.subscribe();
+    let mut turn = replica;
     while !client.is_stopped() {
         let among = match client.random.random() {
             true => RESTORED_AT,
             false => RETIRED_AT,
         };
-        let chosen = pool.lock().iter().take(among).choose(&mut client.random).cloned();
+        let pause = client.random.random_range(USE_PAUSE);
+        let chosen = match timeout(pause, revoked.changed()).await {
+            Ok(_) => revoked.borrow().clone(),
+            Err(_) => pool.lock().iter().take(among).choose(&mut client.random).cloned(),
+        };
         if let Some(credential) = chosen {
-            proof::present(&mut client, kind, &credential, replica).await;
+            proof::present(&mut client, kind, &credential, replica, turn).await;
+            turn += 1;
         }
-        sleep(client.random.random_range(USE_PAUSE)).await;
     }
     Ok(())
 }

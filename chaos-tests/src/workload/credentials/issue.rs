@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{
     Credential, Issued, PREFIX,
     owner::{Change, Owner},
-    proof::Proof,
+    proof::{BEARER_SCOPES, Proof},
 };
 use crate::{
     history::Effect,
@@ -61,7 +61,7 @@ struct Issuer<'a> {
 
 impl Issuer<'_> {
     async fn api_key(&mut self) -> Option<Issued> {
-        let body = json!({ "expiration": NEVER, "scopes": ["dns:read"] });
+        let body = json!({ "expiration": NEVER, "scopes": BEARER_SCOPES });
         let made = self.make(post("apikey.create", "/apikey", body)).await?;
         let secret = text(&made["apiKey"])?;
         let prefix = secret.split('-').nth(2)?;
@@ -192,7 +192,7 @@ impl Issuer<'_> {
 
     /// Returns the path and the secret of a new client.
     async fn new_oauth_client(&mut self) -> Option<(String, String)> {
-        let body = json!({ "keyType": "client", "scopes": ["dns:read"] });
+        let body = json!({ "keyType": "client", "scopes": BEARER_SCOPES });
         let made = self.make(post("key.create", KEYS, body)).await?;
         Some((format!("{KEYS}/{}", text(&made["id"])?), text(&made["key"])?))
     }

@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 
 use hydrascale_invariants::revocation::Kind;
 use hydrascale_kit::noise::Identity;
-use rand::seq::IndexedRandom as _;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -21,11 +20,16 @@ use crate::{
     },
 };
 
+/// Scopes for the requests of [`Proof::bearer`].
+pub(super) const BEARER_SCOPES: [&str; 2] = ["dns", "policy_file:read"];
+
 /// Way to present a credential.
 #[derive(Clone)]
 pub(super) enum Proof {
     /// Reads through the API.
     Bearer { secret: String, stale: bool },
+    /// Sends a POST request to the API.
+    Post { secret: String, action: &'static str, path: &'static str, body: Value },
     /// Requests an OAuth token.
     ClientSecret(String),
     /// Registers a node that has new keys and a new name each time.
@@ -42,16 +46,24 @@ pub(super) enum Proof {
 type Verdict = (Outcome, Answer);
 
 impl Proof {
-    /// Returns a linearizable and a stale read.
+    /// Returns a linearizable read, a stale read, a write, and a POST request that writes nothing.
     pub(super) fn bearer(secret: &str) -> Vec<Self> {
         let read = |stale| Self::Bearer { secret: secret.to_owned(), stale };
-        vec![read(false), read(true)]
+        let post =
+            |action, path, body| Self::Post { secret: secret.to_owned(), action, path, body };
+        vec![
+            read(false),
+            read(true),
+            post("write", "dns/searchpaths", json!({ "searchPaths": [] })),
+            post("validate", "acl/validate", json!({ "acls": [] })),
+        ]
     }
 
     const fn action(&self) -> &'static str {
         match self {
             Self::Bearer { stale: false, .. } => "read",
             Self::Bearer { stale: true, .. } => "stale-read",
+            Self::Post { action, .. } => action,
             Self::ClientSecret(_) => "token",
             Self::AuthKey(..) => "join",
             Self::Node(_) => "map",
@@ -65,7 +77,11 @@ impl Proof {
         match self {
             Self::AuthKey(machine, _) => Some(&machine.hostname),
             Self::Link(_) => Some(credential),
-            Self::Bearer { .. } | Self::ClientSecret(_) | Self::Node(_) | Self::LockKey(..) => None,
+            Self::Bearer { .. }
+            | Self::Post { .. }
+            | Self::ClientSecret(_)
+            | Self::Node(_)
+            | Self::LockKey(..) => None,
         }
     }
 
@@ -79,6 +95,11 @@ impl Proof {
                     (Outcome::Ok, _) if *stale => (Outcome::Ok, Answer::Stale),
                     verdict => verdict,
                 }
+            }
+            Self::Post { secret, path, body, .. } => {
+                let call =
+                    ApiRequest::of("POST", format!("/api/v2/tailnet/-/{path}"), Some(body.clone()));
+                judge(Request::Write, Api::remote(address, secret).send(&call).await)
             }
             Self::ClientSecret(secret) => {
                 let call = ApiRequest::token(secret);
@@ -104,14 +125,16 @@ impl Proof {
     }
 }
 
-/// Presents a credential to a replica in one of its ways, and records the result.
+/// Presents a credential to a replica and records the result. `turn` selects the way, so that a short
+/// run tries each of them.
 pub(super) async fn present(
     client: &mut Client,
     kind: Kind,
     credential: &Credential,
     replica: usize,
+    turn: usize,
 ) {
-    let proof = credential.proofs.choose(&mut client.random).cloned();
+    let proof = credential.proofs.iter().cycle().nth(turn).cloned();
     let (Some(mut proof), Some(&address)) = (proof, client.addresses.get(replica)) else {
         return;
     };
