@@ -12,6 +12,7 @@ mod netmap;
 mod nodes;
 mod policy;
 mod presence;
+mod repeats;
 mod scim;
 mod services;
 mod users;

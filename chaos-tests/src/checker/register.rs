@@ -1,7 +1,7 @@
 //! Checks that registers are linearizable: every read, write and swap takes effect at one moment
 //! between its invocation and its completion.
 //!
-//! Registers are independent, so each is checked alone. No value is written twice, which settles
+//! Registers are independent, so each is checked alone. If no value is written twice, that settles
 //! most operations of unknown outcome before the search: an operation whose value was observed gets
 //! an end, and an operation whose value was never observed is included only if there is no order
 //! without it.

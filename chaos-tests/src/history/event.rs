@@ -160,7 +160,7 @@ pub struct Run {
     pub seconds: u64,
 }
 
-/// Operation of a client. Values of registers are numbers that are never written twice.
+/// Operation of a client. Values of registers are numbers, which most workloads never write twice.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case")]
 pub enum Op {

@@ -125,7 +125,7 @@ impl Client {
     /// Sends a request to a random replica, without recording it. Returns the reply if it succeeds.
     pub(super) async fn request_once(&mut self, call: &ApiRequest) -> Result<Option<Reply>> {
         let sent = self.api()?.send(call).await;
-        Ok(sent.ok().filter(|reply| reply.status == 200))
+        Ok(sent.ok().filter(|reply| matches!(reply.status, 200 | 201)))
     }
 
     /// Repeats a request until it succeeds, without recording it. For preparations before the first

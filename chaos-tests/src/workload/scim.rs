@@ -13,6 +13,7 @@ use super::{
     api::{ApiRequest, Reply},
     client::Client,
     credentials::PREFIX,
+    repeats::{self, Object},
     users::value_of,
 };
 use crate::history::{Answer, Op};
@@ -84,6 +85,7 @@ pub(super) async fn spawn(
             tasks.spawn(work(client(), key, format!("{path}/{id}")));
         }
     }
+    tasks.spawn(repeats::work(client(), Object::ScimUser));
     Ok(())
 }
 

@@ -9,6 +9,7 @@ use tokio::task::JoinSet;
 use super::{
     api::ApiRequest,
     client::{Client, spawn_each},
+    repeats::{self, Object},
 };
 use crate::history::{Answer, Op};
 
@@ -41,6 +42,7 @@ pub(super) async fn spawn(
         registers.push(Register { key, user, consistency });
     }
     spawn_each(CLIENTS, client, tasks, |client| work(client, registers.clone()));
+    tasks.spawn(repeats::work(first, Object::User));
     Ok(())
 }
 
@@ -80,7 +82,8 @@ async fn write(client: &mut Client, register: &Register) -> Result<()> {
     Ok(())
 }
 
-fn name(key: &str, value: u64) -> String {
+/// Returns the name that contains a value.
+pub(super) fn name(key: &str, value: u64) -> String {
     format!("{key}-v{value}")
 }
 
