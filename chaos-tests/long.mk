@@ -63,7 +63,8 @@ attack: setup-build
 # The cache keeps the results of each commit and the histories that failed.
 chaos-long: SERIES_PROFILE = $(or $(PROFILE),checked)
 chaos-long: setup-build
-	@.ci/tools namespace faketime haproxy curl python pebble tailscale
+	@.ci/tools namespace faketime haproxy curl python pebble tailscale porcupine
+	@$(STAGE) porcupine go -C chaos-tests/porcupine test
 	@$(STAGE) chaos-build cargo build --locked --workspace --profile $(SERIES_PROFILE) --test simulation \
 	  --bin hydrascale --bin chaos
 	@$(STAGE) chaos-long .ci/report $(SERIES_DIR)/chaos long \

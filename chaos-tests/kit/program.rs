@@ -87,6 +87,8 @@ pub enum Program {
     Zitadel,
     /// Directory with Keycloak in `server`, and its Java in `jdk`.
     Keycloak,
+    /// Directory with the second checker of histories, built from `porcupine/`.
+    Porcupine,
     /// Command of `api-clients/cmd` with this name.
     ApiClient(&'static str),
 }
@@ -137,6 +139,7 @@ impl Program {
             Self::Nginx => "nginx",
             Self::NodePackages => "node-packages",
             Self::Pebble => "pebble",
+            Self::Porcupine => "porcupine",
             Self::Postgres => "postgresql",
             Self::Promtool => "promtool",
             Self::PyJwt => "python-jwt",

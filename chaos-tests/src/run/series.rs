@@ -12,7 +12,7 @@ use std::{
     thread::{self, ScopedJoinHandle},
 };
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, bail};
 use hydrascale_kit::network::netns::killed_with_parent;
 use hydrascale_kit::program::{Program, SERVER};
 use parking_lot::Mutex;
@@ -53,6 +53,9 @@ pub struct Series {
 impl Series {
     /// Performs all runs that have no result yet. Returns true if all runs are green.
     pub fn run(&self) -> Result<bool> {
+        if let Some(missing) = Program::Porcupine.missing() {
+            bail!("a series needs {missing}");
+        }
         fs::create_dir_all(&self.dir)?;
         let commit = env::var(COMMIT).unwrap_or_else(|_| UNKNOWN.to_owned());
         let tested = Executables::copy(&self.dir, commit)?;
@@ -152,6 +155,10 @@ impl Series {
         let mut done = RunResult::of(draw, &summary, commit.clone());
         if !status.success() && !summary.is_complete() {
             done.mark_aborted();
+        }
+        if done.is_green() {
+            let mut porcupine = killed_with_parent(Program::Porcupine.path().join("porcupine"));
+            done.add_porcupine(porcupine.arg(&history).status()?.code());
         }
         if done.is_green() {
             fs::remove_file(&history)?;

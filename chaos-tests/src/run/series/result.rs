@@ -98,6 +98,15 @@ impl RunResult {
         "RED: the run ended with an error".clone_into(&mut self.conclusion);
     }
 
+    /// Adds the verdict of Porcupine, which is its exit code, to a green run.
+    pub(super) fn add_porcupine(&mut self, code: Option<i32>) {
+        match code {
+            Some(0) => self.held.push(("porcupine".to_owned(), 1)),
+            Some(1) => "RED: Porcupine found a violation".clone_into(&mut self.conclusion),
+            _ => "UNCLEAR: Porcupine has no verdict".clone_into(&mut self.conclusion),
+        }
+    }
+
     /// Returns true if this is the result of the given run.
     pub(super) fn is_of(&self, parameters: &RunParameters) -> bool {
         let names = self.faults.iter().map(|(name, _)| name.as_str());
