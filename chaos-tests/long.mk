@@ -6,6 +6,7 @@
 # make audit-kills    check the audit log over 100 kills of the leader
 # make attack         attack every port of a replica from many addresses
 # make chaos-long     inject faults for hours
+# make steady         write on three continents with lossy links for TIME seconds (one hour), without an election
 # make soak           keep three replicas under churn for TIME seconds (two hours), and the state for a simulated year
 # make test-packages  install and run the packages, the image, the compose file, cloud-init and the Helm chart
 # make test-processors  run the releases for amd64 and arm64 on emulated processors, in one cluster with native replicas
@@ -23,7 +24,7 @@
 # make fixtures       store a backup, a data directory and a log of this release for the unit tests of later versions
 # make report         generate the report from the newest results; the long commands also do this
 
-.PHONY: release-check scenarios test-upgrade crash-loop audit-kills attack chaos-long soak test-packages advisories \
+.PHONY: release-check scenarios test-upgrade crash-loop audit-kills attack chaos-long steady soak test-packages advisories \
   dist-arm64 test-processors cli-targets simulate properties planted fuzz reproducible frozen coverage fixtures report
 
 CRASH_ROUNDS ?= 200
@@ -70,6 +71,11 @@ chaos-long: setup-build
 	@$(STAGE) chaos-long .ci/report $(SERIES_DIR)/chaos long \
 	  --dir $(HYDRASCALE_TEST_CACHE)/chaos-long$(OF_EXECUTABLE) $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED)) \
 	  $(if $(JOBS),--jobs $(JOBS))
+
+steady: setup-build
+	@.ci/tools namespace
+	@$(STAGE) chaos-build $(TEST_BUILD) --bin chaos
+	@$(STAGE) steady $(CARGO_TARGET_DIR)/debug/chaos steady $(if $(TIME),--time $(TIME))
 
 soak: setup-build
 	@.ci/tools namespace haproxy curl python pebble

@@ -13,5 +13,6 @@ pub mod outcome;
 pub mod results;
 pub mod run;
 pub mod soak;
+pub mod steady;
 pub mod summary;
 pub mod workload;

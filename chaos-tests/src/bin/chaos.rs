@@ -19,7 +19,7 @@ use hydrascale_chaos_tests::{
     history,
     nemesis::Nemesis,
     run::{self, Plan, series::Series},
-    soak,
+    soak, steady,
     summary::{Conclusion, Summary},
     workload::Workload,
 };
@@ -46,6 +46,13 @@ enum Command {
     Soak {
         /// Duration in seconds. Retention needs most of an hour, so a short soak is void.
         #[arg(long, default_value_t = 7200, value_parser = clap::value_parser!(u64).range(60..=604_800))]
+        time: u64,
+    },
+    /// Write on three continents with jitter and 1 % packet loss, and check that there is no election
+    /// and no failed write.
+    Steady {
+        /// Duration in seconds.
+        #[arg(long, default_value_t = 3600, value_parser = clap::value_parser!(u64).range(10..=604_800))]
         time: u64,
     },
     /// Check an existing history without starting a cluster.
@@ -112,6 +119,7 @@ fn main() -> ExitCode {
         Command::Check { history } => check_history(&history),
         Command::Run(arguments) => Ok(fault_run(&arguments)),
         Command::Soak { time } => Ok(soak(Duration::from_secs(time))),
+        Command::Steady { time } => Ok(steady(Duration::from_secs(time))),
         Command::Long(arguments) => series(arguments),
     };
     done.unwrap_or_else(|error| {
@@ -160,6 +168,12 @@ fn series(arguments: LongArguments) -> Result<ExitCode> {
 fn soak(time: Duration) -> ExitCode {
     runner::alone("soak", u64::from(rand::random::<u32>()), move |context| {
         async move { Ok(exit_code(&soak::run(&context, time).await?)) }.boxed_local()
+    })
+}
+
+fn steady(time: Duration) -> ExitCode {
+    runner::alone("steady", u64::from(rand::random::<u32>()), move |context| {
+        async move { Ok(exit_code(&steady::run(&context, time).await?)) }.boxed_local()
     })
 }
 
