@@ -330,6 +330,10 @@ cluster:
   # spare_after: 10m
   # zone: west
 
+  # Zone in which the leader runs while that zone has a healthy voter. Set the same value on all
+  # replicas. Default: the leader runs where writes are fastest.
+  # preferred_leader_zone: west
+
   # true: a damaged replica sets its data aside and rejoins, and spares replace dead voters. false on
   # any replica: no replica is replaced without a command.
   # auto_repair: true

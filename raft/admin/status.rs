@@ -32,6 +32,9 @@ pub struct Status<M = MemberStatus> {
     pub role: Role,
     /// Leader, if this replica knows one.
     pub leader: Option<ReplicaId>,
+    /// Zone in which a majority of the voters prefers the leader.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub preferred_leader_zone: Option<String>,
     /// Consensus term.
     pub term: u64,
     /// Newest entry purged from the local log after a snapshot; 0 if none.
@@ -232,6 +235,12 @@ impl Status {
         self.member(self.replica_id)?.fault.as_deref()
     }
 
+    /// Returns the members in the zone that is preferred for the leader.
+    pub fn preferred_members(&self) -> impl Iterator<Item = &MemberStatus> {
+        let zone = &self.preferred_leader_zone;
+        self.members.iter().filter(move |member| zone.is_some() && member.zone == *zone)
+    }
+
     /// Returns true if this replica leads.
     pub fn is_leader(&self) -> bool {
         self.role == Role::Leader
@@ -256,6 +265,7 @@ impl<M> Status<M> {
             incarnation: self.incarnation,
             role: self.role,
             leader: self.leader,
+            preferred_leader_zone: self.preferred_leader_zone,
             term: self.term,
             purged_index: self.purged_index,
             last_log_index: self.last_log_index,

@@ -88,6 +88,8 @@ counters! {
     clock_handovers,
     /// Times that this replica gave up leadership because another one commits, or does so better.
     health_handovers,
+    /// Attempts of this replica to move leadership to the preferred zone or to a faster place.
+    placement_handovers,
     /// Attempts of this replica to become leader because the leader's process had ended or did not
     /// respond.
     successions,

@@ -13,6 +13,7 @@ pub(crate) mod join;
 pub(crate) mod leadership;
 pub(crate) mod level;
 pub(crate) mod members;
+pub(crate) mod placement;
 pub(crate) mod reconcile;
 pub(crate) mod rejoin;
 pub(crate) mod repair;

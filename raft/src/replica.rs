@@ -384,6 +384,18 @@ impl Replica {
         self.inner.core.manage(op, None).await
     }
 
+    /// Sets the zone in which this replica prefers the leader. The zone takes effect once a majority
+    /// of the voters prefers it.
+    pub fn prefer_leader_zone(&self, zone: Option<String>) {
+        self.inner.core.leader_preferences.lock().zone = zone;
+    }
+
+    /// Sets the replicas to which this leader does not move leadership while it is healthy.
+    pub fn avoid_leaders(&self, replicas: &[ReplicaId]) {
+        self.inner.core.leader_preferences.lock().avoided =
+            replicas.iter().map(|id| id.0).collect();
+    }
+
     /// Removes a replica permanently: it leaves the membership, its id is never reused, and it
     /// stops once it learns of the removal. Fails if `expected` is given and differs from
     /// [`Status::membership_index`]. Repeating a completed change succeeds; the same applies to the

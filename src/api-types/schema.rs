@@ -46,6 +46,8 @@ struct ClusterStatus {
     replica_id: u64,
     role: String,
     leader: Option<u64>,
+    /// Zone in which a majority of the voters prefers the leader.
+    preferred_leader_zone: Option<String>,
     term: u64,
     committed_index: u64,
     applied_index: u64,

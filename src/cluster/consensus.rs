@@ -95,6 +95,9 @@ pub trait Consensus: Send + Sync + 'static {
         Box::pin(async { false })
     }
 
+    /// Sets the replicas to which this leader does not move leadership while it is healthy.
+    fn avoid_leaders(&self, _replicas: &[ReplicaId]) {}
+
     /// Returns the sealing keys of this replica.
     fn sealing_keys(&self) -> Arc<SealingKeys> {
         Arc::default()

@@ -67,6 +67,10 @@ impl Consensus for Replica {
         Self::halted(self)
     }
 
+    fn avoid_leaders(&self, replicas: &[ReplicaId]) {
+        Self::avoid_leaders(self, replicas);
+    }
+
     fn create_join_token(
         &self,
         ttl: Duration,

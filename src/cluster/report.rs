@@ -20,6 +20,7 @@ use hydrascale_types::{Finding, FindingCode, ReplicaId, Timestamp};
 use self::alarms::alarm_findings;
 use self::config::Configs;
 use super::handle::Cluster;
+use crate::lifecycle::members::replicas_in_maintenance;
 use crate::lifecycle::stopping::count_home_nodes;
 use crate::lifecycle::upgrade::upgrade_status;
 
@@ -75,6 +76,7 @@ impl Cluster {
 fn report(status: Status, tailnets: &Tailnets, mut findings: Vec<Finding>) -> ClusterReport {
     let state = tailnets.first();
     findings.extend(health::warnings(&status));
+    findings.extend(health::leader_zone(&status, &replicas_in_maintenance(state)));
     let status = status.map_members(|member| report_member(member, tailnets));
     findings.extend(differing_versions(&status.members));
     findings.extend(status.members.iter().filter_map(dead_member));

@@ -20,6 +20,7 @@ const RELOADABLE: &[&str] = &[
     "auto_update",
     "backup",
     "cli",
+    "cluster.preferred_leader_zone",
     "cluster.sealing_key_command",
     "cluster.sealing_key_credential",
     "cluster.sealing_key_env",

@@ -29,9 +29,12 @@ impl Config {
     /// Returns the digests of the keys that must be equal on all replicas, and the messages for
     /// `cluster status`.
     pub fn summary(&self) -> ConfigSummary {
+        // Without a value it has no digest, as on a replica that does not know the key.
+        let leader_zone = self.cluster.preferred_leader_zone.as_ref();
         let own = settings_values(&self.tailnet.settings)
             .into_iter()
             .chain(self.shared_values())
+            .chain(leader_zone.map(|zone| ("cluster.preferred_leader_zone", json!(zone))))
             .map(|(key, value)| (key.to_owned(), value));
         let providers = self.oidc.providers.iter().flat_map(provider_values);
         let shared_keys = own.chain(providers).map(key_digest);

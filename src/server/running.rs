@@ -91,6 +91,10 @@ impl RunningReplica {
         let own_config = cluster.own_config().clone();
         reloader.apply(move |config| own_config.set(config.summary()));
         reloader.apply(|config| set_log_level(config.log.level));
+        let raft = replica.clone();
+        reloader.apply(move |config| {
+            raft.prefer_leader_zone(config.cluster.preferred_leader_zone.clone())
+        });
         // Relay and STUN start before the replica has caught up: clients without a direct path need
         // them most.
         let mut tasks = JoinSet::new();

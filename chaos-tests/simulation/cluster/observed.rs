@@ -139,6 +139,10 @@ impl Consensus for ObservedConsensus {
         Box::pin(self.replica.is_refused_by(member))
     }
 
+    fn avoid_leaders(&self, replicas: &[ReplicaId]) {
+        self.replica.avoid_leaders(replicas);
+    }
+
     fn sealing_keys(&self) -> Arc<SealingKeys> {
         self.replica.sealing_keys()
     }

@@ -16,6 +16,10 @@ pub(crate) struct Report {
     pub(crate) declines: bool,
     /// True if it has given up leadership recently.
     pub(crate) rests: bool,
+    /// Zone in which it is configured to prefer the leader.
+    pub(crate) preferred_zone: Option<String>,
+    /// Round trip to each other replica whose [distance](super::Distance) is known.
+    pub(crate) distances: BTreeMap<u64, Duration>,
     /// Expected duration of its next sync.
     pub(crate) sync: Duration,
     /// Median duration of its last syncs.
@@ -143,7 +147,9 @@ impl View {
         }
         let own_followers = self.followers(leader);
         let followers = self.followers(other);
-        let is_slow = own >= theirs.saturating_mul(2).saturating_add(margin);
+        // Distance alone is left to the placement, which may have chosen a distant zone.
+        let distance = self.quorum_distance(leader).unwrap_or_default();
+        let is_slow = own >= theirs.max(distance).saturating_mul(2).saturating_add(margin);
         if is_slow && followers >= own_followers {
             Some(Shortfall::Slow)
         } else {

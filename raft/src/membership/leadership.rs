@@ -70,6 +70,11 @@ impl Core {
         let rest_s = self.health.lock().rest.begin(now()).as_secs();
         tracing::warn!(replica.id = successor, reason, rest_s, "this replica gives up leadership");
         self.counters.health_handovers.add_one();
+        self.force_transfer(successor).await;
+    }
+
+    /// Transfers leadership, and steps down if the successor does not take over.
+    pub(super) async fn force_transfer(&self, successor: u64) {
         let urging = async {
             sleep(self.timing.probe()).await;
             self.urge(successor).await;

@@ -115,6 +115,7 @@ impl Core {
             incarnation: self.incarnation,
             role,
             leader: metrics.current_leader.filter(|_| halted.is_none()).map(ReplicaId),
+            preferred_leader_zone: view.preferred_zone().map(str::to_owned),
             term: metrics.current_term,
             purged_index: metrics.purged.as_ref().map_or(0, |log| log.index()),
             last_log_index: metrics.last_log_index.unwrap_or(0),

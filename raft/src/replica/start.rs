@@ -26,6 +26,7 @@ use crate::membership::admission::request_admission;
 use crate::membership::certificates::certify;
 use crate::membership::invite::JoinService;
 use crate::membership::leadership::keep_best_leader;
+use crate::membership::placement::place_leader;
 use crate::membership::reconcile::reconcile;
 use crate::membership::repair::supervise;
 use crate::replication::core::{
@@ -254,6 +255,7 @@ async fn build_core(
         activity: Activity::new(timing),
         probes: Probes::default(),
         health: Default::default(),
+        leader_preferences: Default::default(),
         snapshot_failed,
         disk: Disk::default(),
         damage: OnceLock::new(),
@@ -358,6 +360,7 @@ async fn run(prepared: Prepared) -> Result<Inner, StartError> {
     spawn(tasks, stopping, probe(Arc::clone(core)));
     spawn(tasks, stopping, check_health(Arc::clone(core), log));
     spawn(tasks, stopping, keep_best_leader(Arc::clone(core)));
+    spawn(tasks, stopping, place_leader(Arc::clone(core)));
     spawn(tasks, stopping, verify_snapshots(Arc::clone(core)));
     spawn(tasks, stopping, search_members(Arc::clone(core)));
     spawn(tasks, stopping, watch_disk(Arc::clone(core)));

@@ -51,6 +51,7 @@ use crate::log::records::ClusterRecords;
 use crate::log::snapshot::SnapshotStore;
 use crate::log::starts::Starts;
 use crate::log::type_config::{Member, TypeConfig};
+use crate::membership::placement::LeaderPreferences;
 use crate::replication::network::{ConnectionPool, Guard, Inbound, LeaderContact, RemovedReplicas};
 use crate::timing::{Timing, now};
 use crate::trust::identity::{DataDir, Identity};
@@ -97,6 +98,7 @@ pub(crate) struct Core {
     pub(crate) activity: Activity,
     pub(crate) probes: Probes,
     pub(crate) health: parking_lot::Mutex<health::Health>,
+    pub(crate) leader_preferences: parking_lot::Mutex<LeaderPreferences>,
     pub(crate) counters: Arc<Counters>,
     pub(crate) fatal: FatalSlot,
     pub(crate) status: watch::Sender<Status>,

@@ -1,11 +1,12 @@
-//! Membership task of the leader: deletes the state of removed replicas, and transfers leadership
-//! while the leader is drained.
+//! Membership task of the leader: deletes the state of removed replicas, and keeps leadership away
+//! from drained replicas.
 
 use std::time::Duration;
 
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_runtime::timers::ticks;
+use hydrascale_state::State;
 use hydrascale_types::ReplicaId;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -28,6 +29,7 @@ async fn run(cluster: &Cluster) {
     let mut ticks = ticks(CHECK_INTERVAL);
     loop {
         ticks.tick().await;
+        cluster.inner.consensus.avoid_leaders(&replicas_in_maintenance(&cluster.state()));
         for id in cluster.status().removed {
             delete_removed_replica(cluster, id).await;
         }
@@ -37,6 +39,15 @@ async fn run(cluster: &Cluster) {
             log_failure("leadership transfer", transferred.map(drop));
         }
     }
+}
+
+/// Returns the replicas that are drained or stopping.
+pub(crate) fn replicas_in_maintenance(state: &State) -> Vec<ReplicaId> {
+    state
+        .replicas()
+        .filter(|replica| replica.drained_since.is_some() || replica.stopping)
+        .map(|replica| replica.id)
+        .collect()
 }
 
 /// Deletes the row of a replica that has left the membership, which ends its map stream records and

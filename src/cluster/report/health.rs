@@ -1,7 +1,7 @@
 //! Warnings about the hosts of the replicas: faults, states that differ, clocks, links and disks.
 
 use hydrascale_raft::{MemberStatus, Status, TimeState, broken_link};
-use hydrascale_types::{Finding, FindingCode};
+use hydrascale_types::{Finding, FindingCode, ReplicaId};
 
 /// Offset of a clock, in milliseconds, from which an operator should check its time service.
 const CLOCK_OFFSET_WARNING_MS: u64 = 2000;
@@ -17,6 +17,19 @@ pub(crate) fn warnings(status: &Status) -> Vec<Finding> {
         Finding::of_replicas(FindingCode::ReplicaHalted, &[status.replica_id], reason)
     });
     halted.chain(time(status)).chain(of_members).collect()
+}
+
+/// Returns a warning if no voter in the preferred zone can lead. Without a quorum no zone has one.
+pub(super) fn leader_zone(status: &Status, in_maintenance: &[ReplicaId]) -> Option<Finding> {
+    let zone = status.preferred_leader_zone.as_ref().filter(|_| status.quorum)?;
+    let can_lead = |member: &MemberStatus| {
+        member.voter && member.fault.is_none() && !in_maintenance.contains(&member.id)
+    };
+    (!status.preferred_members().any(can_lead)).then(|| {
+        let problem =
+            format!("the preferred leader zone {zone} has no healthy voter and is ignored");
+        Finding::new(FindingCode::LeaderZoneUnavailable, format!("zone {zone}"), problem)
+    })
 }
 
 fn time(status: &Status) -> Option<Finding> {
@@ -176,8 +189,6 @@ fn disk(_: &Status, member: &MemberStatus) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_types::ReplicaId;
-
     use super::*;
 
     fn warnings_of(change: impl FnOnce(&mut MemberStatus)) -> Vec<Finding> {
@@ -197,6 +208,28 @@ mod tests {
             members: vec![member],
             ..Status::default()
         })
+    }
+
+    #[test]
+    fn a_preferred_zone_without_a_healthy_voter_has_a_warning() {
+        let warning = |change: fn(&mut MemberStatus)| {
+            let zone = Some("west".to_owned());
+            let mut member = MemberStatus { voter: true, zone: zone.clone(), ..Default::default() };
+            change(&mut member);
+            let members = vec![member];
+            let status =
+                Status { quorum: true, preferred_leader_zone: zone, members, ..Status::default() };
+            leader_zone(&status, &[ReplicaId(7)]).map(|finding| finding.problem)
+        };
+        assert_eq!(warning(|_| {}), None);
+        for problem in [
+            warning(|member| member.zone = None),
+            warning(|member| member.voter = false),
+            warning(|member| member.fault = Some("no sync".to_owned())),
+            warning(|member| member.id = ReplicaId(7)),
+        ] {
+            assert!(problem.unwrap().contains("zone west has no healthy voter"));
+        }
     }
 
     #[test]

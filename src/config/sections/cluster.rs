@@ -71,6 +71,9 @@ pub struct ClusterConfig {
     pub spare: bool,
     /// Failure domain of the replica (`zone`). A spare of the same zone is preferred.
     pub zone: Option<String>,
+    /// Zone in which the leader should run (`preferred_leader_zone`); by default it runs where
+    /// writes are fastest.
+    pub preferred_leader_zone: Option<String>,
     /// True if damaged, wiped and dead replicas are replaced automatically (`auto_repair`). If
     /// false on any replica, none is.
     pub auto_repair: bool,
@@ -141,6 +144,7 @@ impl ClusterConfig {
             non_voting: reader.bool("cluster.non_voting").unwrap_or(false),
             spare: reader.bool("cluster.spare").unwrap_or(false),
             zone: reader.parse("cluster.zone", parse_name),
+            preferred_leader_zone: reader.parse("cluster.preferred_leader_zone", parse_name),
             auto_repair: reader.bool("cluster.auto_repair").unwrap_or(true),
             spare_after: read_pause(reader, "cluster.spare_after").unwrap_or(SPARE_AFTER),
             rejoin_secret_file,

@@ -27,6 +27,17 @@ fn a_reload_applies_what_can_change_and_names_the_rest_until_it_is_undone() {
 }
 
 #[test]
+fn the_preferred_leader_zone_is_validated_reloaded_and_compared() {
+    let text = |keys: &str| format!("{MINIMAL}cluster: {{zone: east, {keys}}}");
+    let started = check(&text("")).unwrap();
+    assert_eq!(started.cluster.preferred_leader_zone, None);
+    let config = reload(&started, &text("preferred_leader_zone: west")).unwrap();
+    assert_eq!(config.cluster.preferred_leader_zone.as_deref(), Some("west"));
+    assert_ne!(config.summary().shared_keys, started.summary().shared_keys);
+    assert!(check(&text("preferred_leader_zone: far west")).is_err());
+}
+
+#[test]
 fn renaming_keys_changes_nothing() {
     let old = "server_url: https://hs.example.org\n\
                prefixes: {v4: 100.64.0.0/10, v6: 'fd7a:115c:a1e0::/48'}\n\

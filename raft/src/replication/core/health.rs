@@ -117,6 +117,8 @@ impl Core {
                 || health.disk.waited().max(health.apply.waited()) > patience,
             declines: self.disk.is_low() || self.records.load().must_not_vote(self.id()),
             rests: health.rest.lasts(now()),
+            preferred_zone: self.leader_preferences.lock().zone.clone(),
+            distances: self.probes.distances(),
             sync: health.disk.expected(),
             usual_sync: health.disk.usual(),
             links: health.links.iter().map(|(id, step)| (*id, link(step))).collect(),
@@ -299,12 +301,15 @@ impl Core {
         let age = |at| millis(now().saturating_duration_since(at));
         let link =
             |(to, time): (u64, Option<Duration>)| pb::LinkReport { to, ms: time.map(millis) };
+        let distance = |(to, time)| pb::Distance { to, ms: millis(time) };
         Some(pb::HealthReport {
             incarnation: self.incarnation,
             fault: report.fault,
             stuck: report.is_stuck,
             declines: report.declines,
             rests: report.rests,
+            preferred_leader_zone: report.preferred_zone,
+            distances: report.distances.into_iter().map(distance).collect(),
             sync_ms: millis(report.sync),
             usual_sync_ms: millis(report.usual_sync),
             links: report.links.into_iter().map(link).collect(),
@@ -318,11 +323,14 @@ impl Core {
         let ms = Duration::from_millis;
         let incarnation = report.incarnation;
         let links = report.links.iter().take(LINKS_MAX);
+        let distances = report.distances.iter().take(LINKS_MAX);
         let report = Report {
             fault: report.fault.map(|fault| format!("{fault:.FAULT_CHARS_MAX$}")),
             is_stuck: report.stuck,
             declines: report.declines,
             rests: report.rests,
+            preferred_zone: report.preferred_leader_zone,
+            distances: distances.map(|distance| (distance.to, ms(distance.ms))).collect(),
             sync: ms(report.sync_ms),
             usual_sync: ms(report.usual_sync_ms),
             links: links.map(|link| (link.to, link.ms.map(ms))).collect(),

@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use super::Core;
 use super::outages::Outages;
 use crate::cluster_time::{Reading, ReplicatedTime};
+use crate::health::Distance;
 use crate::log::type_config::Member;
 use crate::replication::network::CallError;
 use crate::timing::now;
@@ -28,6 +29,7 @@ const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(15 * 60);
 #[derive(Debug, Default)]
 pub(crate) struct Probes {
     answers: Mutex<BTreeMap<u64, ProbeAnswer>>,
+    distances: Mutex<BTreeMap<u64, Distance>>,
 }
 
 /// Response to a probe.
@@ -129,7 +131,14 @@ impl Probes {
         recent.map(|(id, last)| (*id, last.clone())).collect()
     }
 
+    /// Returns the round trip to each replica whose distance is known.
+    pub(super) fn distances(&self) -> BTreeMap<u64, Duration> {
+        let distances = self.distances.lock();
+        distances.iter().filter_map(|(id, distance)| Some((*id, distance.estimate()?))).collect()
+    }
+
     fn note(&self, replica: u64, mut answer: ProbeAnswer) {
+        self.distances.lock().entry(replica).or_default().record(answer.round_trip());
         let mut answers = self.answers.lock();
         if let Some(before) = answers.get(&replica) {
             let older = answer.round_trips.iter_mut().skip(1);
@@ -140,6 +149,7 @@ impl Probes {
 
     fn retain(&self, known: impl Fn(u64) -> bool) {
         self.answers.lock().retain(|replica, _| known(*replica));
+        self.distances.lock().retain(|replica, _| known(*replica));
     }
 }
 

@@ -109,6 +109,9 @@ codes! {
     /// The cluster time is ahead of the clocks, so keys expire early.
     ClusterTimeAhead = "cluster_time_ahead", Warning,
         "if the clocks are right, run `cluster reset-time`";
+    /// The zone that is preferred for the leader has no healthy voter.
+    LeaderZoneUnavailable = "leader_zone_unavailable", Warning,
+        "start or undrain a voter with that cluster.zone, or change cluster.preferred_leader_zone";
     /// Another cluster serves the same URL.
     ClusterConflict = "cluster_conflict", Warning,
         "stop the replicas of that cluster, and join their hosts to this one (`cluster replace`)";
