@@ -16,8 +16,11 @@ mod process;
 mod replicas;
 mod scenario;
 mod shrink;
+mod sites;
+mod tcp;
 #[cfg(test)]
 mod tests;
+mod trials;
 mod wire;
 pub(crate) mod world;
 mod writers;
@@ -45,7 +48,11 @@ fn plan(tier: Tier, seed: u64) -> Plan {
 
 /// Returns the names of the counts that must not be zero in a series of the liveness tier.
 pub(crate) fn lasting_counts() -> Vec<String> {
-    lasting::KINDS.map(lasting::figure).into()
+    lasting::KINDS
+        .map(lasting::figure)
+        .into_iter()
+        .chain(trials::FIGURES.map(str::to_owned))
+        .collect()
 }
 
 /// Returns the names of the counts that must not be zero in a series of seeds.

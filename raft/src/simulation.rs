@@ -44,12 +44,23 @@ pub async fn start(
 /// # Panics
 /// The cluster exists already, or a majority is not running.
 pub async fn form(first: &Replica, ids: &[u64], secrets: &Secrets, level: u32) {
-    let member = |id: &u64| Member { name: name(*id), addr: address(*id) };
-    let members: BTreeMap<_, _> = ids.iter().map(|id| (*id, member(id))).collect();
-    let initialized = first.core().raft.initialize(members).await;
-    initialized.expect("a new cluster can be initialized");
+    let raft = &first.core().raft;
+    // A disk with a history has the membership already.
+    if !raft.is_initialized().await.expect("consensus is running") {
+        raft.initialize(members(ids)).await.expect("a new cluster can be initialized");
+    }
     let recorded = first.core().propose_admin(secrets.init(level)).await;
     recorded.expect("a new cluster can be recorded");
+}
+
+fn members(ids: &[u64]) -> BTreeMap<u64, Member> {
+    ids.iter().map(|id| (*id, Member { name: name(*id), addr: address(*id) })).collect()
+}
+
+/// Records the zone of a replica. A real replica does so in its repair task, which is not simulated.
+pub async fn record_zone(replica: &Replica) {
+    let core = replica.core();
+    core.record_settings(&core.records.load_full()).await;
 }
 
 /// Returns the name with which a replica becomes a member.

@@ -88,7 +88,8 @@ async fn serves(one: Running) -> Result<(), &'static str> {
     require(written.is_ok(), "cannot write")
 }
 
-fn describe(replicas: &Replicas) -> String {
+/// Returns the role and the position of each running replica.
+pub(super) fn describe(replicas: &Replicas) -> String {
     let describe = |one: &Running| {
         let status = one.replica.status().borrow().clone();
         let (id, role, applied) = (status.replica_id, status.role, status.applied_index);

@@ -10,10 +10,11 @@ use tokio::time::{advance, sleep};
 
 use super::process::run_process;
 use super::replicas::{Order, Replicas};
+use super::trials::Trial;
 use super::world::{self, chance, violation};
 
 const STEP: Duration = Duration::from_millis(1);
-/// Timeout of a simulation.
+/// Timeout of a simulation, without the calm period of its trial.
 const DURATION_MAX: Duration = Duration::from_secs(300);
 
 /// Runtime of one process.
@@ -29,6 +30,7 @@ pub(super) fn run(replicas: &Arc<Replicas>, observer: impl Future<Output = ()> +
     let outside = runtime();
     let observer = outside.spawn(observer);
     let mut processes = BTreeMap::new();
+    let deadline = DURATION_MAX + replicas.plan.trial.map_or(Duration::ZERO, Trial::calm_period);
     while !observer.is_finished() && !world::has_violation() {
         step(&outside);
         for order in replicas.take_orders() {
@@ -39,7 +41,7 @@ pub(super) fn run(replicas: &Arc<Replicas>, observer: impl Future<Output = ()> +
         }
         world::advance(STEP);
         replicas.network.step();
-        if world::passed() > DURATION_MAX {
+        if world::passed() > deadline {
             violation("end: the simulation has not ended".to_owned());
         }
     }

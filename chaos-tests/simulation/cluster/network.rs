@@ -13,7 +13,9 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
-use super::wire::{Busy, Connection, Links, Wire};
+use super::sites::Sites;
+use super::tcp::Route;
+use super::wire::{Busy, Connection, Links, Usage, Wire};
 use super::world::{chance, millis, note};
 
 /// Maximum number of connections that wait to be accepted.
@@ -48,6 +50,10 @@ pub(super) struct Network {
 struct State {
     /// Delay of every segment in milliseconds.
     latency: u64,
+    sites: Option<Sites>,
+    /// True if the links between sites have their rate and loss, and not only their delay.
+    is_constrained: bool,
+    usage: BTreeMap<Link, Usage>,
     /// Cut links; each is listed once for every fault that cuts it.
     cut: Vec<Link>,
     /// Additional delays of the links of replicas, in milliseconds.
@@ -64,7 +70,17 @@ impl Links for State {
         let jitter = if chance(10) { 10 } else { 2 };
         let usual = millis(self.latency..self.latency + jitter);
         let slow = self.slow.get(&from).or_else(|| self.slow.get(&to));
-        usual + slow.cloned().map_or(Duration::ZERO, millis)
+        let route = self.sites.and_then(|sites| sites.route((from, to)));
+        let distance = route.map(|route| route.round_trip / 2 + millis(0..route.jitter_ms));
+        usual + distance.unwrap_or_default() + slow.cloned().map_or(Duration::ZERO, millis)
+    }
+
+    fn route(&self, link: Link) -> Option<Route> {
+        self.sites.filter(|_| self.is_constrained)?.route(link)
+    }
+
+    fn usage(&mut self, link: Link) -> &mut Usage {
+        self.usage.entry(link).or_default()
     }
 
     fn passes(&self, (from, to): Link, opened: Link, bytes: usize) -> bool {
@@ -90,9 +106,21 @@ impl State {
 
 impl Network {
     /// Creates a network in which each segment takes at least `latency` milliseconds.
-    pub(super) fn new(latency: u64) -> Self {
-        let state = State { latency, ..State::default() };
+    pub(super) fn new(latency: u64, sites: Option<Sites>) -> Self {
+        let state = State { latency, sites, ..State::default() };
         Self { state: Arc::new(Mutex::new(state)), busy: Busy::default() }
+    }
+
+    /// Applies the rate and the loss of the links between sites, and counts their bytes from now on.
+    pub(super) fn constrain(&self) {
+        self.state.lock().is_constrained = true;
+    }
+
+    /// Returns the constrained link that has carried the most bytes, and their number.
+    pub(super) fn busiest_link(&self) -> (Link, usize) {
+        let state = self.state.lock();
+        let totals = state.usage.iter().map(|(link, usage)| (*link, usage.bytes));
+        totals.max_by_key(|(_, bytes)| *bytes).unwrap_or_default()
     }
 
     /// Cuts links; their segments are delayed until the repair, as with TCP retransmissions.
@@ -173,8 +201,8 @@ impl Network {
 
     /// Sends the bytes of this step, and delivers the segments that are due.
     pub(super) fn step(&self) {
-        let state = self.state.lock();
-        self.busy.lock().retain(|one| one.lock().step(&*state));
+        let mut state = self.state.lock();
+        self.busy.lock().retain(|one| one.lock().step(&mut *state));
     }
 
     /// Waits until a packet of a handshake has arrived.

@@ -22,6 +22,14 @@ use super::world::{count, violation};
 /// of every command are compared.
 const COMPARE_EVERY: u64 = 8;
 
+/// Each byte of a command that only takes up space. No proposal has such a tag.
+const FILLER: u8 = 0xff;
+
+/// Returns a command of this size that has no effect, and that the ledger does not record.
+pub(super) fn filler(bytes: usize) -> Bytes {
+    vec![FILLER; bytes].into()
+}
+
 /// State machine of one start of a replica.
 pub(super) struct ObservedMachine {
     pub(super) id: u64,
@@ -56,6 +64,9 @@ impl StateMachine for ObservedMachine {
     }
 
     fn apply(&self, ctx: &ApplyContext, tagged: &[u8]) -> Result<Effects, MachineError> {
+        if tagged.starts_with(&[FILLER]) {
+            return Ok(Effects::default());
+        }
         let (tag, command) = tagged.split_first_chunk().expect("each command has a tag");
         let effects = self.machine.apply(ctx, command)?;
         let tag = usize::from_be_bytes(*tag);

@@ -3,7 +3,12 @@
 use hydrascale_raft::FEATURE_LEVELS;
 use serde::{Deserialize, Serialize};
 
+use super::sites::Sites;
+use super::trials::Trial;
 use super::world::{Dice, mix};
+
+/// Number of log entries that a replica keeps by default.
+const LONG_LOG: u64 = 20_000;
 
 /// Everything that determines a simulation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +36,15 @@ pub(super) struct Plan {
     /// Seed of the faults that follow these and never end.
     #[serde(default)]
     pub(super) lasting: Option<u64>,
+    /// Sites of the replicas; without them, links have no limits.
+    #[serde(default)]
+    pub(super) sites: Option<Sites>,
+    /// Number of entries in the log before the replicas start.
+    #[serde(default)]
+    pub(super) history: u64,
+    /// Trial that takes the place of the writers and the faults.
+    #[serde(default)]
+    pub(super) trial: Option<Trial>,
 }
 
 /// One fault of a plan.
@@ -134,25 +148,49 @@ impl Plan {
             odd_one: dice.random(1..voters + 1),
             faults,
             lasting: None,
+            sites: None,
+            history: 0,
+            trial: None,
         }
     }
 
-    /// Returns the plan of a seed that ends with lasting faults. It has few other faults and a low
-    /// load or none, so that many seeds can run.
+    /// Returns the plan of a seed with several sites. It has a trial, or ends with lasting faults.
+    /// It has few other faults and a low load or none, so that many seeds can run.
     pub(super) fn of_liveness(seed: u64) -> Self {
         let mut plan = Self::of(seed);
         let dice = &mut Dice(mix(seed, 4));
         plan.faults.retain(|fault| fault.kind != Kind::LongAbsence);
         plan.faults.truncate(1 + usize::from(dice.chance(50)));
-        Self {
+        let lasting = Self {
             writers: dice.random(0..3).min(1),
             pause_ms: 700,
             request_timeout_ms: 10_000,
             has_clients: false,
             loses_power: false,
             lasting: Some(dice.random(0..u64::MAX)),
+            latency_ms: 0,
+            sites: Some(Sites::draw(dice)),
             ..plan
+        };
+        if dice.chance(50) {
+            return lasting;
         }
+        Self {
+            level: FEATURE_LEVELS.max,
+            // A third of it is kept.
+            snapshot_every: 3 * LONG_LOG,
+            history: if dice.chance(40) { LONG_LOG } else { 0 },
+            trial: Some(Trial::draw(dice)),
+            writers: 0,
+            faults: Vec::new(),
+            lasting: None,
+            ..lasting
+        }
+    }
+
+    /// Returns true if the plan belongs to the liveness tier.
+    pub(super) const fn checks_liveness(&self) -> bool {
+        self.lasting.is_some() || self.trial.is_some()
     }
 }
 

@@ -19,6 +19,7 @@ use tokio::task::JoinSet;
 
 use super::observed::{ObservedConsensus, ObservedMachine};
 use super::replicas::Replicas;
+use super::sites::{site_of, zone_of};
 use super::world::{chance, check_promise, note, passed, random, violation};
 use crate::netmaps::Services;
 
@@ -164,6 +165,7 @@ fn config(replicas: &Arc<Replicas>, id: u64) -> ReplicaConfig {
     config.disk_failure = DiskFailure::Report;
     config.sync_append = chance(10);
     replicas.with(id, |host| host.sync_append = config.sync_append);
+    config.repair.zone = zone_of(site_of(id));
     config.keyring = replicas.secrets.keyring();
     let replicas = Arc::clone(replicas);
     config.clock = WallClock::new(move || {

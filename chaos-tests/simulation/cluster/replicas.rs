@@ -14,12 +14,16 @@ use tokio::time::sleep;
 
 use super::ledger::Ledger;
 use super::network::Network;
+use super::observed::filler;
 use super::plan::Plan;
 use super::process::Running;
 use super::world::{DISK, count, note, passed, random, violation};
 
 /// Timeout of a start, without the time in which the process is frozen.
 const START_MAX_MS: u64 = 20_000;
+
+/// Size of a usual command.
+const COMMAND_BYTES: usize = 200;
 
 /// Replicas of one simulation.
 pub(crate) struct Replicas {
@@ -91,8 +95,13 @@ impl Replicas {
     pub(super) fn create(plan: &Plan, dir: &Path) -> Arc<Self> {
         let secrets = Secrets::create(dir);
         let ids: Vec<u64> = (1..=plan.voters).collect();
+        let disk = match plan.history {
+            0 => Disk::default(),
+            entries => Disk::with_history(&ids, entries, &filler(COMMAND_BYTES)),
+        };
         let host = |id: &u64| {
             let host = Host {
+                disk: disk.crash(0),
                 dir: dir.join(format!("{id}-0")),
                 sync_time: DISK,
                 skew_ms: random(0..500).cast_signed(),
@@ -105,7 +114,7 @@ impl Replicas {
             ledger: Arc::default(),
             generator: Mutex::new(Generator::for_cluster(plan.seed)),
             plan: plan.clone(),
-            network: Network::new(plan.latency_ms),
+            network: Network::new(plan.latency_ms, plan.sites),
             hosts: Mutex::new(ids.iter().map(host).collect()),
             secrets,
             voted: broadcast::Sender::new(64),

@@ -32,7 +32,7 @@ const ANSWERS_MIN: u64 = 30;
 pub(super) fn run(plan: &Plan, dir: &Path) -> (Report, Option<Vec<Entry>>) {
     let replicas = Replicas::create(plan, dir);
     hosts::run(&replicas, observe(Arc::clone(&replicas)));
-    if !world::has_violation() && plan.lasting.is_none() && plan.seed.is_multiple_of(RESTORE_EVERY)
+    if !world::has_violation() && !plan.checks_liveness() && plan.seed.is_multiple_of(RESTORE_EVERY)
     {
         check_restore(&replicas, dir);
     }
@@ -41,7 +41,7 @@ pub(super) fn run(plan: &Plan, dir: &Path) -> (Report, Option<Vec<Entry>>) {
     let mut ledger = replicas.ledger.lock();
     let report = Report {
         seed: plan.seed,
-        void: void(&counts).filter(|_| plan.lasting.is_none()).map(str::to_owned),
+        void: void(&counts).filter(|_| !plan.checks_liveness()).map(str::to_owned),
         counts,
         coverage: std::mem::take(&mut ledger.coverage),
         trace: world::trace(),
@@ -64,6 +64,10 @@ async fn observe(replicas: Arc<Replicas>) {
     start(&replicas).await;
     tokio::spawn(watch(Arc::clone(&replicas)));
     recover(&replicas).await;
+    if let Some((trial, sites)) = replicas.plan.trial.zip(replicas.plan.sites) {
+        return trial.run(&replicas, sites).await;
+    }
+    replicas.network.constrain();
     tokio::spawn(take_backups(Arc::clone(&replicas)));
     let writers = Writers::spawn(&replicas);
     let has_clients = replicas.plan.has_clients;

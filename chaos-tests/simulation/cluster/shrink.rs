@@ -44,6 +44,7 @@ fn smaller(plan: &Plan) -> Vec<Plan> {
     }
     add(&|plan| plan.loses_power = false);
     add(&|plan| plan.latency_ms = 0);
+    add(&|plan| plan.history = 0);
     add(&|plan| (plan.voters, plan.odd_one) = (3, plan.odd_one.min(3)));
     for place in (0..faults).filter(|place| plan.faults[*place].then == Then::Overlap) {
         add(&|plan| plan.faults[place].then = Then::Continue);

@@ -8,6 +8,8 @@ const FIXED_SEEDS: u64 = 16;
 /// Number up to which more seeds run while a command or a fault is not covered. Each change of the
 /// product changes the order of events, and with it the coverage of the fixed seeds.
 const SEEDS_MAX: u64 = 96;
+/// Start of a range of liveness seeds that has every trial and every kind of lasting fault.
+const LIVENESS_START: u64 = 132;
 
 #[test]
 fn fixed_seeds_keep_the_invariants_and_cover_every_command_and_fault() {
@@ -16,9 +18,9 @@ fn fixed_seeds_keep_the_invariants_and_cover_every_command_and_fault() {
 }
 
 #[test]
-fn a_sound_majority_commits_under_every_kind_of_lasting_fault() {
-    let series = Series::new(Tier::Liveness, 1..1 + FIXED_SEEDS).run();
-    series.extend_until_covered(SEEDS_MAX).judge();
+fn a_sound_majority_commits_on_slow_links_and_under_every_kind_of_lasting_fault() {
+    let series = Series::new(Tier::Liveness, LIVENESS_START..LIVENESS_START + FIXED_SEEDS).run();
+    series.extend_until_covered(LIVENESS_START + SEEDS_MAX).judge();
 }
 
 #[test]

@@ -1,7 +1,8 @@
 //! A TCP connection between two simulated replicas.
 //!
-//! All bytes that an end writes in one step form one segment. The number of writes may differ from
-//! run to run, because the length of signatures does, and must not change the random numbers.
+//! On a link without limits, all bytes that an end writes in one step form one segment.
+//! The number of writes may differ from run to run, because the length of signatures does,
+//! and must not change the random numbers.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
@@ -15,6 +16,7 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::network::Link;
+use super::tcp::{Flow, Route};
 use super::world::{note, passed};
 
 /// Both ends of a connection; the first one has opened it.
@@ -26,8 +28,11 @@ pub(super) struct Connection {
 #[derive(Default)]
 pub(super) struct End {
     pub(super) replica: u64,
-    /// Bytes written in this step.
-    written: Vec<u8>,
+    /// Bytes that were written, but not sent yet.
+    written: BytesMut,
+    /// Congestion control, once the link has limits.
+    flow: Option<Flow>,
+    writer: Option<Waker>,
     /// Segments on their way to the other end, each with the time of its arrival.
     sent: VecDeque<(Duration, Segment)>,
     received: BytesMut,
@@ -41,7 +46,7 @@ pub(super) struct End {
 }
 
 enum Segment {
-    Data(Vec<u8>),
+    Data(BytesMut),
     Close,
     Reset,
 }
@@ -57,6 +62,45 @@ impl End {
         !self.sent.is_empty()
     }
 
+    /// Returns the number of bytes that a write accepts now.
+    fn room(&self) -> usize {
+        self.flow.as_ref().map_or(usize::MAX, Flow::send_buffer).saturating_sub(self.written.len())
+    }
+
+    /// Sends as many of the written bytes as the link takes now.
+    fn send(&mut self, link @ (from, to): Link, links: &mut impl Links) {
+        if self.is_silent || (self.is_reset && self.flow.is_some()) {
+            self.written.clear();
+        }
+        while let Some((bytes, departure)) = self.next_segment(link, links) {
+            note(&[6, from, to]);
+            let segment = Segment::Data(self.written.split_to(bytes));
+            self.sent.push_back((departure + links.delay(from, to), segment));
+        }
+        if self.is_closed
+            && self.written.is_empty()
+            && !std::mem::replace(&mut self.is_silent, true)
+        {
+            self.sent.push_back((passed() + links.delay(from, to), Segment::Close));
+        }
+        if self.room() > 0
+            && let Some(writer) = self.writer.take()
+        {
+            writer.wake();
+        }
+    }
+
+    /// Returns the size and the departure of the next segment, if one can be sent.
+    fn next_segment(&mut self, link: Link, links: &mut impl Links) -> Option<(usize, Duration)> {
+        let unsent = Some(self.written.len()).filter(|bytes| *bytes > 0)?;
+        let Some(route) = links.route(link) else {
+            return Some((unsent, passed()));
+        };
+        let usage = links.usage(link);
+        let flow = self.flow.get_or_insert_default();
+        flow.send(unsent, &route, &mut usage.free_at).inspect(|(bytes, _)| usage.bytes += bytes)
+    }
+
     /// Makes reads and writes fail.
     pub(super) fn reset(&mut self) {
         self.is_reset = true;
@@ -70,8 +114,22 @@ impl End {
     }
 }
 
+/// Use of a link by all of its connections.
+#[derive(Default)]
+pub(super) struct Usage {
+    pub(super) bytes: usize,
+    /// Time at which its queue is empty.
+    free_at: Duration,
+}
+
 /// Conditions between two hosts.
 pub(super) trait Links {
+    /// Returns the limits of a link, if it has any.
+    fn route(&self, link: Link) -> Option<Route>;
+
+    /// Returns the use of a link so far.
+    fn usage(&mut self, link: Link) -> &mut Usage;
+
     /// Returns the time that a segment takes.
     fn delay(&self, from: u64, to: u64) -> Duration;
 
@@ -83,27 +141,18 @@ pub(super) trait Links {
 impl Connection {
     /// Sends and delivers segments; returns false if there is nothing left to do until an end is
     /// used again.
-    pub(super) fn step(&mut self, links: &impl Links) -> bool {
+    pub(super) fn step(&mut self, links: &mut impl Links) -> bool {
         let [one, two] = &mut self.ends;
         let opened = (one.replica, two.replica);
         transmit(one, two, opened, links);
         transmit(two, one, opened, links);
-        one.is_sending() || two.is_sending()
+        self.ends.iter().any(|end| end.is_sending() || !end.written.is_empty())
     }
 }
 
-fn transmit(sender: &mut End, receiver: &mut End, opened: Link, links: &impl Links) {
+fn transmit(sender: &mut End, receiver: &mut End, opened: Link, links: &mut impl Links) {
     let (from, to) = (sender.replica, receiver.replica);
-    let written = std::mem::take(&mut sender.written);
-    if !written.is_empty() && !sender.is_silent {
-        note(&[6, from, to]);
-        let arrival = passed() + links.delay(from, to);
-        sender.sent.push_back((arrival, Segment::Data(written)));
-    }
-    if sender.is_closed && !std::mem::replace(&mut sender.is_silent, true) {
-        let arrival = passed() + links.delay(from, to);
-        sender.sent.push_back((arrival, Segment::Close));
-    }
+    sender.send((from, to), links);
     let is_due = |(arrival, segment): &(Duration, Segment)| {
         let bytes = match segment {
             Segment::Data(bytes) => bytes.len(),
@@ -119,7 +168,12 @@ fn transmit(sender: &mut End, receiver: &mut End, opened: Link, links: &impl Lin
                 let arrival = passed() + links.delay(to, from);
                 receiver.sent.push_back((arrival, Segment::Reset));
             }
-            Segment::Data(bytes) => receiver.received.extend_from_slice(&bytes),
+            Segment::Data(bytes) => {
+                if let Some((flow, route)) = sender.flow.as_mut().zip(links.route((from, to))) {
+                    flow.delivered(bytes.len(), &route);
+                }
+                receiver.received.extend_from_slice(&bytes);
+            }
             Segment::Close => receiver.has_ended = true,
             Segment::Reset => receiver.is_reset = true,
         }
@@ -192,7 +246,7 @@ impl AsyncRead for Wire {
 impl AsyncWrite for Wire {
     fn poll_write(
         self: Pin<&mut Self>,
-        _: &mut Context<'_>,
+        cx: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
         self.mark_busy();
@@ -200,8 +254,13 @@ impl AsyncWrite for Wire {
         if end.is_reset {
             return Poll::Ready(Err(ErrorKind::ConnectionReset.into()));
         }
-        end.written.extend_from_slice(buf);
-        Poll::Ready(Ok(buf.len()))
+        if end.room() == 0 {
+            end.writer = Some(cx.waker().clone());
+            return Poll::Pending;
+        }
+        let length = buf.len().min(end.room());
+        end.written.extend_from_slice(&buf[..length]);
+        Poll::Ready(Ok(length))
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -126,7 +126,8 @@ impl Core {
         }
     }
 
-    async fn record_settings(&self, records: &ClusterRecords) {
+    /// Proposes this replica's zone and repair settings if the records have others.
+    pub(crate) async fn record_settings(&self, records: &ClusterRecords) {
         let config = &self.config.repair;
         let recorded = records
             .repair_settings(self.id())

@@ -6,13 +6,19 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use hydrascale_proto::raft::v1::{Proposal, proposal};
+use openraft::EntryPayload;
+use prost::Message;
 
+use crate::log::codec::{self, Entry, LogId, Membership, StoredMembership};
 use crate::log::engine::sim::SimEngine;
 use crate::log::engine::synced::SyncedMark;
 use crate::log::engine::{
     Engine, EngineError, KeyRange, KeyValue, Read, Rows, Table, Write, WriteBatch,
 };
+use crate::log::load::Position;
 use crate::log::meta;
+use crate::log::type_config::Command;
 use crate::world::Vote;
 use crate::{BackupError, Cause, Row, backup};
 
@@ -21,6 +27,37 @@ use crate::{BackupError, Cause, Row, backup};
 pub struct Disk(Arc<SimEngine>);
 
 impl Disk {
+    /// Creates a disk whose log has the membership of the voters `ids`, and then `entries` copies of
+    /// `command`. They count as applied, so the command must have no effect.
+    ///
+    /// # Panics
+    /// There is no voter.
+    pub fn with_history(ids: &[u64], entries: u64, command: &Bytes) -> Self {
+        let log_id = |index| LogId::new(codec::Vote::new(0, 0).leader_id, index);
+        let membership = Membership::new(vec![ids.iter().copied().collect()], super::members(ids))
+            .expect("the voters are members");
+        let body = Some(proposal::Body::Command(command.clone()));
+        let proposal = Proposal { body, ..Proposal::default() };
+        let mut batch = WriteBatch::new();
+        for index in 0..=entries {
+            let payload = match index {
+                0 => EntryPayload::Membership(membership.clone()),
+                _ => EntryPayload::Normal(Command(proposal.clone())),
+            };
+            let row = codec::encode_row(&Entry { log_id: log_id(index), payload });
+            batch.put(Table::RaftLog, codec::log_key(index), row);
+        }
+        let position = Position {
+            applied: Some(log_id(entries)),
+            membership: StoredMembership::new(Some(log_id(0)), membership),
+            ..Position::default()
+        };
+        batch.put(Table::StateMeta, meta::POSITION, position.to_proto().encode_to_vec());
+        let engine = SimEngine::default();
+        engine.write(batch).and_then(|()| engine.sync()).expect("memory accepts every write");
+        Self(Arc::new(engine))
+    }
+
     /// Returns the number of writes that a power loss could lose.
     pub fn unsynced(&self) -> usize {
         self.0.unsynced()
