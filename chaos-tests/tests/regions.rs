@@ -1,11 +1,13 @@
 //! Clusters whose replicas are on different continents.
 
+mod leader;
 mod network;
 
 use hydrascale_kit::Group;
 
 pub(crate) fn group() -> Group {
     Group::new("regions")
+        .release(leader::release())
         // The test network itself.
         .ci(network::ci())
         .release(network::release())
