@@ -2,8 +2,8 @@
 
 use hydrascale_proto::raft::v1 as pb;
 use openraft::raft::{
-    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, ConflictHint, TransferLeaderError,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
 use crate::log::codec::{
@@ -44,18 +44,22 @@ pub(crate) fn append_from_proto(
 }
 
 pub(crate) fn append_reply_to_proto(result: &AppendResult<TypeConfig>) -> pb::AppendReply {
+    let mut hint = None;
     let result = match result {
         Ok(matched) => pb::append_reply::Result::Matched(pb::Matched {
             log_id: matched.as_ref().map(log_id_to_proto),
         }),
-        Err(AppendError::Conflict { log_id: conflict, .. }) => {
+        Err(AppendError::Conflict { log_id: conflict, hint: samples }) => {
+            hint = samples.as_ref().map(|samples| pb::ConflictHint {
+                log_ids: samples.log_ids.iter().map(log_id_to_proto).collect(),
+            });
             pb::append_reply::Result::Conflict(log_id_to_proto(conflict))
         }
         Err(AppendError::HigherVote(vote)) => {
             pb::append_reply::Result::HigherVote(vote_to_proto(vote))
         }
     };
-    pb::AppendReply { synced: 0, result: Some(result) }
+    pb::AppendReply { synced: 0, result: Some(result), hint }
 }
 
 pub(crate) fn append_reply_from_proto(
@@ -64,7 +68,8 @@ pub(crate) fn append_reply_from_proto(
     match reply.result.ok_or(CodecError::Missing("append_reply.result"))? {
         pb::append_reply::Result::Matched(matched) => Ok(Ok(matched.log_id.map(log_id_from_proto))),
         pb::append_reply::Result::Conflict(conflict) => {
-            Ok(Err(AppendError::Conflict { log_id: log_id_from_proto(conflict), hint: None }))
+            let hint = reply.hint.and_then(hint_from_proto);
+            Ok(Err(AppendError::Conflict { log_id: log_id_from_proto(conflict), hint }))
         }
         pb::append_reply::Result::HigherVote(vote) => {
             Ok(Err(AppendError::HigherVote(vote_from_proto(vote))))
@@ -72,15 +77,24 @@ pub(crate) fn append_reply_from_proto(
     }
 }
 
+/// Ignores a hint that is not in the order that openraft assumes.
+fn hint_from_proto(hint: pb::ConflictHint) -> Option<ConflictHint<TypeConfig>> {
+    let log_ids: Vec<LogId> = hint.log_ids.into_iter().map(log_id_from_proto).collect();
+    let is_ordered =
+        log_ids.is_sorted_by(|first, next| first < next && first.index() < next.index());
+    is_ordered.then(|| ConflictHint::new(log_ids))
+}
+
 pub(crate) fn vote_request_to_proto(request: &VoteRequest<TypeConfig>) -> pb::VoteRequest {
     pb::VoteRequest {
         vote: Some(vote_to_proto(&request.vote)),
         last_log_id: request.last_log_id.as_ref().map(log_id_to_proto),
         leadership_transfer: request.leadership_transfer_from.is_some(),
+        transfer_from: request.leadership_transfer_from.as_ref().map(vote_to_proto),
     }
 }
 
-/// The message does not name the leader that started a transfer, so the transfer is attributed to
+/// Version 0.1.0 does not name the leader that started a transfer, so its transfer is attributed to
 /// the leader that this replica follows: the one in `own_vote`.
 pub(crate) fn vote_request_from_proto(
     request: pb::VoteRequest,
@@ -88,7 +102,8 @@ pub(crate) fn vote_request_from_proto(
 ) -> Result<VoteRequest<TypeConfig>, CodecError> {
     let vote = required_vote(request.vote, "vote_request.vote")?;
     let mut parsed = VoteRequest::new(vote, request.last_log_id.map(log_id_from_proto));
-    parsed.leadership_transfer_from = request.leadership_transfer.then_some(own_vote);
+    let leader = request.transfer_from.map_or(own_vote, vote_from_proto);
+    parsed.leadership_transfer_from = request.leadership_transfer.then_some(leader);
     Ok(parsed)
 }
 
@@ -193,6 +208,7 @@ mod tests {
     use prost::Message;
 
     use super::*;
+    use crate::testing::log_id;
 
     proptest! {
         #[test]
@@ -211,6 +227,34 @@ mod tests {
             let _ = pb::TransferLeaderReply::decode(bytes.as_slice()).map(transfer_reply_from_proto);
             let _ = pb::SnapshotOffer::decode(bytes.as_slice()).map(offer_from_proto);
         }
+    }
+
+    #[test]
+    fn a_conflict_keeps_its_hint_only_if_it_is_ordered() {
+        let conflict = |log_ids: Option<Vec<LogId>>| {
+            Err(AppendError::Conflict {
+                log_id: log_id(3, 90),
+                hint: log_ids.map(ConflictHint::new),
+            })
+        };
+        let received =
+            |log_ids| append_reply_from_proto(append_reply_to_proto(&conflict(log_ids))).unwrap();
+        for log_ids in [None, Some(vec![]), Some(vec![log_id(1, 5), log_id(2, 9)])] {
+            assert_eq!(received(log_ids.clone()), conflict(log_ids));
+        }
+        assert_eq!(received(Some(vec![log_id(1, 9), log_id(2, 5)])), conflict(None));
+    }
+
+    #[test]
+    fn a_delayed_transfer_is_not_attributed_to_the_current_leader() {
+        let (former, current) = (Vote::new_committed(1, 1), Vote::new_committed(2, 2));
+        let mut request = VoteRequest::new(Vote::new(2, 3), None);
+        request.leadership_transfer_from = Some(former);
+        let sent = vote_request_to_proto(&request);
+        let leader =
+            |sent| vote_request_from_proto(sent, current).unwrap().leadership_transfer_from;
+        assert_eq!(leader(sent), Some(former));
+        assert_eq!(leader(pb::VoteRequest { transfer_from: None, ..sent }), Some(current));
     }
 
     #[test]
