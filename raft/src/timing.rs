@@ -127,6 +127,12 @@ impl Timing {
         self.ms(2000)
     }
 
+    /// Time that is added to a timeout on a link with this round trip. TCP needs eight round trips
+    /// and 1.4 s for a segment that is lost three times; with this, [`Self::patience`] covers that.
+    pub(crate) fn allowance(self, round_trip: Duration) -> Duration {
+        round_trip.saturating_mul(6).min(self.ms(1500))
+    }
+
     /// Difference between two durations of a step from which it matters.
     pub(crate) fn slow(self) -> Duration {
         self.ms(80)
@@ -167,7 +173,7 @@ impl Timing {
         let ms = |base: u64| base.saturating_mul(u64::from(self.multiplier));
         let consensus = Config {
             cluster_name: "hydrascale".to_owned(),
-            // openraft uses this value as the timeout of a heartbeat, so it must exceed the longest
+            // openraft logs a heartbeat that takes longer, so the value must exceed the longest
             // round trip. `keep_heartbeats` requests heartbeats at a shorter interval.
             heartbeat_interval: ms(500),
             enable_tick: false,

@@ -31,7 +31,8 @@ impl Acknowledgements {
 impl Replica {
     /// Returns the current acknowledgements; `None` unless this replica leads.
     pub fn acknowledgements(&self) -> Option<Acknowledgements> {
-        let receiver = self.inner.core.raft.metrics();
+        let core = &self.inner.core;
+        let receiver = core.raft.metrics();
         let metrics = receiver.borrow_watched();
         if metrics.state != ServerState::Leader {
             return None;
@@ -40,7 +41,11 @@ impl Replica {
             0 | 1 => Some(TokioInstant::now()),
             _ => metrics.last_quorum_acked.map(|at| *at),
         };
-        let members = metrics.heartbeat.iter().flatten().map(|(id, at)| (*id, at.map(|at| *at)));
+        let members = metrics.heartbeat.iter().flatten().map(|(id, at)| {
+            // A distant member is not silent while its response may only await a retransmission.
+            let allowance = core.timing.allowance(core.round_trip_to(*id));
+            (*id, at.map(|at| *at + allowance).min(of_majority))
+        });
         Some(Acknowledgements {
             of_majority,
             of_members: members.chain([(metrics.id, of_majority)]).collect(),

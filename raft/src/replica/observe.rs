@@ -187,7 +187,7 @@ impl Core {
             true => Some(ProbeAnswer::new(&self.identify(), Duration::ZERO)),
             false => self.probes.last(id),
         };
-        let within = self.timing.reachable_within();
+        let within = self.timing.reachable_within() + self.allowance();
         let is_recent =
             |answer: &&ProbeAnswer| now().saturating_duration_since(answer.at) <= within;
         let recent = answer.as_ref().filter(is_recent);

@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, ReadBuf};
 
 /// Number of whole periods without bytes after which a connection is dead. They are counted, so
 /// that a freeze of this process is only one of them.
-const SILENT_PERIODS_MAX: u32 = 4;
+const SILENT_PERIODS_MAX: u32 = 6;
 
 /// Number of ticks since the last bytes of a connection.
 #[derive(Default)]
@@ -60,9 +60,9 @@ mod tests {
         let period = Duration::from_secs(1);
         let mut connection = Intercepted::new(repeat(0), &silence);
         for _ in 0..3 {
-            assert!(timeout(4 * period, silence.wait(period)).await.is_err());
+            assert!(timeout(6 * period, silence.wait(period)).await.is_err());
             connection.read_u8().await.unwrap();
         }
-        assert!(timeout(6 * period, silence.wait(period)).await.is_ok());
+        assert!(timeout(8 * period, silence.wait(period)).await.is_ok());
     }
 }

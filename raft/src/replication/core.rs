@@ -221,7 +221,8 @@ impl Core {
     pub(crate) fn lacks_leader(&self) -> Option<Duration> {
         let without = self.time_without_leader();
         let is_halted = self.divergence.halted().is_some();
-        (without > self.timing.leaderless_after() || is_halted).then_some(without)
+        let limit = self.timing.leaderless_after() + self.allowance();
+        (without > limit || is_halted).then_some(without)
     }
 
     /// Returns the time of the last proof of a working leader.

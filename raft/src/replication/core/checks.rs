@@ -112,7 +112,7 @@ impl Core {
         let sending = self.pool.call(
             to,
             ConnectionClass::Log,
-            self.timing.patience(),
+            self.link_patience(),
             CheckLinkRequest { padding },
             |mut client, request| async move { client.check_link(request).await },
         );

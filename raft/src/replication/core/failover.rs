@@ -157,11 +157,6 @@ impl Core {
         self.timing.failover_turn().saturating_mul(before_me) + self.round_trip_to(leader)
     }
 
-    fn round_trip_to(&self, replica: u64) -> Duration {
-        let last = self.probes.last(replica);
-        last.map(|last| last.round_trip()).unwrap_or_default()
-    }
-
     async fn is_gone_for_a_majority(&self, leader: u64) -> bool {
         let stored = self.effective_membership();
         let voters: Vec<u64> = stored.voter_ids().collect();

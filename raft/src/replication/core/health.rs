@@ -95,7 +95,7 @@ impl Core {
 
     fn recent_reports(&self) -> BTreeMap<u64, Report> {
         let now = now();
-        let within = self.timing.reachable_within();
+        let within = self.timing.reachable_within() + self.allowance();
         let health = self.health.lock();
         let received = health.received.iter();
         let recent =
@@ -107,8 +107,9 @@ impl Core {
     fn measurements(&self) -> Report {
         let last_log_index = self.raft.metrics().borrow_watched().last_log_index;
         let patience = self.timing.patience();
+        let link_patience = self.link_patience();
         let health = self.health.lock();
-        let works = |step: &&Step| step.waited() <= patience;
+        let works = |step: &&Step| step.waited() <= link_patience;
         let working = health.links.values().filter(works).chain([&health.disk]);
         let link = |step| Some(step).filter(works).map(Step::expected);
         Report {

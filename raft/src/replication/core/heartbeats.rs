@@ -34,7 +34,8 @@ pub(crate) async fn keep_heartbeats(core: Arc<Core>) {
             && (core.contact.silence() < timing.silence() || now() < waits_until);
         core.pause_elections(ElectionPause::HasLeader, leads || follows);
         let has_followers = leads && !core.others().is_empty();
-        overdue = match has_followers && core.time_without_leader() > timing.election() {
+        let limit = timing.election() + core.allowance();
+        overdue = match has_followers && core.time_without_leader() > limit {
             true => overdue.saturating_add(pause.min(HEARTBEAT_INTERVAL)),
             false => Duration::ZERO,
         };

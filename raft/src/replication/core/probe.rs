@@ -191,6 +191,22 @@ impl Core {
         others
     }
 
+    /// Returns the round trip to a replica; zero if it has never responded.
+    pub(crate) fn round_trip_to(&self, replica: u64) -> Duration {
+        self.probes.answers.lock().get(&replica).map(ProbeAnswer::round_trip).unwrap_or_default()
+    }
+
+    /// Returns the additional time for retransmissions on the longest link of this replica.
+    pub(crate) fn allowance(&self) -> Duration {
+        let longest = self.probes.answers.lock().values().map(ProbeAnswer::round_trip).max();
+        self.timing.allowance(longest.unwrap_or_default())
+    }
+
+    /// Returns the time for which a step that uses the network may stand still.
+    pub(super) fn link_patience(&self) -> Duration {
+        self.timing.patience() + self.allowance()
+    }
+
     /// Probes replicas concurrently; each has `timeout` to respond.
     pub(crate) async fn probe_all(&self, replicas: &[u64], timeout: Duration) {
         join_all(replicas.iter().map(|id| self.probe_one(*id, 0, timeout))).await;

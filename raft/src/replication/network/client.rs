@@ -87,11 +87,11 @@ impl RaftNetworkV2<C> for PeerNetwork {
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<C>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<AppendResult<C>, RPCError<C>> {
         let message = append_to_proto(&rpc);
         let reply = self
-            .ask(RPCTypes::AppendEntries, &option, message, |mut client, request| async move {
+            .ask(RPCTypes::AppendEntries, message, |mut client, request| async move {
                 client.heartbeat(request).await
             })
             .await?;
@@ -116,11 +116,11 @@ impl RaftNetworkV2<C> for PeerNetwork {
     async fn vote(
         &mut self,
         rpc: VoteRequest<C>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
         let message = vote_request_to_proto(&rpc);
         let reply = self
-            .ask(RPCTypes::Vote, &option, message, |mut client, request| async move {
+            .ask(RPCTypes::Vote, message, |mut client, request| async move {
                 client.vote(request).await
             })
             .await?;
@@ -130,11 +130,11 @@ impl RaftNetworkV2<C> for PeerNetwork {
     async fn pre_vote(
         &mut self,
         rpc: VoteRequest<C>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<C>, RPCError<C>> {
         let message = vote_request_to_proto(&rpc);
         let reply = self
-            .ask(RPCTypes::Vote, &option, message, |mut client, request| async move {
+            .ask(RPCTypes::Vote, message, |mut client, request| async move {
                 client.pre_vote(request).await
             })
             .await?;
@@ -171,11 +171,11 @@ impl RaftNetworkV2<C> for PeerNetwork {
     async fn transfer_leader(
         &mut self,
         req: TransferLeaderRequest<C>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<TransferLeaderResponse<C>, RPCError<C>> {
         let message = transfer_to_proto(&req);
         let reply = self
-            .ask(RPCTypes::TransferLeader, &option, message, |mut client, request| async move {
+            .ask(RPCTypes::TransferLeader, message, |mut client, request| async move {
                 client.transfer_leader(request).await
             })
             .await?;
@@ -188,18 +188,18 @@ impl PeerNetwork {
         &self.factory.pool
     }
 
-    /// Makes a call on the control connection.
+    /// Makes a call on the control connection. It outlasts openraft's timeout, because a late
+    /// response still counts, and a new request would wait behind the same lost segment.
     async fn ask<Q, R, F>(
         &self,
         kind: RPCTypes,
-        option: &RPCOption,
         message: Q,
         method: impl FnOnce(PeerClient<PeerChannel>, Request<Q>) -> F,
     ) -> Result<R, RPCError<C>>
     where
         F: Future<Output = Result<Response<R>, Status>>,
     {
-        let timeout = option.hard_ttl();
+        let timeout = self.factory.timing.patience();
         self.pool()
             .call(self.target, ConnectionClass::Control, timeout, message, method)
             .await

@@ -463,4 +463,5 @@ fn connect_error(status: &Status) -> Option<&(dyn Error + 'static)> {
 
 /// HTTP/2 pings detect dead connections, also for the other replica (`replica/silence.rs`).
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
-const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Covers a ping that is lost three times at a round trip of 250 ms.
+const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_millis(3500);
