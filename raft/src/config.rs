@@ -73,7 +73,8 @@ pub struct ReplicaConfig {
     pub snapshot_every: u64,
     /// Number of log entries kept before a snapshot, for replicas that were disconnected briefly.
     pub log_kept: u64,
-    /// Timeout of [`crate::Replica::propose`] and [`crate::Replica::read_index`].
+    /// Timeout of [`crate::Replica::propose`] and [`crate::Replica::read_index`]. A proposal may
+    /// take up to six times as long while large entries are being transferred.
     pub request_timeout: Duration,
     /// Replacements for dialled addresses; tests use them to put proxies between replicas.
     pub dial_overrides: DialOverrides,

@@ -12,6 +12,11 @@ pub(crate) fn now() -> Instant {
     tokio::time::Instant::now().into_std()
 }
 
+/// Returns true if `event` has happened, and at most `period` ago.
+pub(crate) fn is_within(event: Option<Instant>, period: Duration) -> bool {
+    event.is_some_and(|at| now().saturating_duration_since(at) <= period)
+}
+
 /// Returns a duration in whole milliseconds.
 pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
@@ -60,10 +65,10 @@ impl Timing {
         self.ms(1000)
     }
 
-    /// Timeout for a response on an append stream. A slow fsync or a retransmitted
-    /// segment must not make the leader send everything again.
-    pub(crate) fn append_answer(self) -> Duration {
-        self.ms(1500)
+    /// Time without progress after which a transfer has failed. A slow sync or a retransmitted
+    /// segment must not make the sender start again.
+    pub(crate) fn stall(self) -> Duration {
+        self.ms(5000)
     }
 
     /// Timeout of TCP connect and TLS handshake together.
@@ -136,13 +141,6 @@ impl Timing {
     /// Difference between two durations of a step from which it matters.
     pub(crate) fn slow(self) -> Duration {
         self.ms(80)
-    }
-
-    /// Time that an append of this size gets in addition to [`Self::append_answer`]: the same again
-    /// for each full MiB.
-    pub(crate) fn transfer_time(self, bytes: usize) -> Duration {
-        let mebibytes = u32::try_from(bytes >> 20).unwrap_or(u32::MAX);
-        self.append_answer().saturating_mul(mebibytes)
     }
 
     /// Interval between the leader's checks of memberships and clocks.

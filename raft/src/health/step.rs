@@ -50,7 +50,7 @@ impl Step {
         self.waited = self.waited.map(|waited| waited.saturating_add(by));
     }
 
-    /// Forgets the failures so far, because the other replica has restarted.
+    /// Forgets the failures so far, because the other replica has restarted or receives data.
     pub(crate) fn forgive(&mut self) {
         self.waited = self.is_running.then_some(Duration::ZERO);
     }

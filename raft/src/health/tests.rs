@@ -33,6 +33,15 @@ fn shortfall(view: &View) -> Option<Shortfall> {
 }
 
 #[test]
+fn a_disk_is_slower_only_at_twice_the_usual_time_and_the_margin() {
+    let report = |ms| Report { usual_sync: Duration::from_millis(ms), ..Report::default() };
+    let reports = [(1, report(150)), (2, report(5)), (3, report(40))].into();
+    let view = View { voters: vec![1, 2, 3], reports };
+    let is_slower = |other| view.has_slower_disk(1, other, Duration::from_millis(80));
+    assert_eq!([2, 3, 4].map(is_slower), [true, false, false]);
+}
+
+#[test]
 fn a_leader_with_broken_links_in_either_direction_hands_over_and_does_not_stand() {
     for broken in [[(1, 2), (1, 3)], [(2, 1), (3, 1)], [(1, 2), (3, 1)]] {
         let view = view(3, &broken);

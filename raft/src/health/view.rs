@@ -157,6 +157,15 @@ impl View {
         }
     }
 
+    /// Returns true if the syncs of `id` usually take twice as long as those of `other`, and
+    /// `margin` more.
+    pub(crate) fn has_slower_disk(&self, id: u64, other: u64, margin: Duration) -> bool {
+        let reports = self.reports.get(&id).zip(self.reports.get(&other));
+        reports.is_some_and(|(own, theirs)| {
+            own.usual_sync >= theirs.usual_sync.saturating_mul(2).saturating_add(margin)
+        })
+    }
+
     /// Returns the number of voters, whichever they are, that may fail while the others still commit;
     /// `None` if the cluster does not commit now.
     ///

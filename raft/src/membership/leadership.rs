@@ -32,7 +32,17 @@ pub(crate) async fn keep_best_leader(core: Arc<Core>) {
         // A process that waits for the processor finds everything slow, and so would the next leader.
         let is_starved = pause > interval.saturating_add(core.timing.slow());
         let counts = |(_, shortfall)| shortfall == Shortfall::Fails || !is_starved;
-        worse.note(successor.is_some_and(counts), interval, now());
+        // Bulk data explains slow links, but not a slow disk.
+        let is_load = |(other, shortfall)| {
+            shortfall == Shortfall::Slow
+                && core.is_transferring()
+                && !view.has_slower_disk(core.id(), other, core.timing.slow())
+        };
+        worse.note(
+            successor.is_some_and(counts) && !successor.is_some_and(is_load),
+            interval,
+            now(),
+        );
         // Only an unfinished transfer keeps a connected leader from its followers.
         let is_ignored = core.lacks_leader().is_some() && view.can_lead(core.id());
         ignored.note(is_ignored, interval, now());
@@ -52,13 +62,12 @@ pub(crate) async fn keep_best_leader(core: Arc<Core>) {
 impl Core {
     /// Returns the time for which another replica must be the better leader before it takes over.
     fn settling_time(&self, shortfall: Shortfall) -> Duration {
-        let time = match shortfall {
+        match shortfall {
             Shortfall::Fails => self.timing.probe(),
             Shortfall::Slow => self.timing.leaderless_after(),
             // Links recover one after another, each once its dead connection is noticed.
             Shortfall::FewerVoters => self.timing.check().saturating_mul(4),
-        };
-        time.saturating_add(self.transfer_time())
+        }
     }
 
     async fn hand_over(&self, successor: u64, shortfall: Shortfall) {

@@ -35,6 +35,9 @@ pub(crate) async fn place_leader(core: Arc<Core>) {
         if leader != core.id() || core.records.load().level() < LEVEL_0_2 {
             continue;
         }
+        if core.is_transferring() {
+            continue;
+        }
         let comparison = core.comparison(last_tick(Instant::now(), interval).elapsed());
         if let Some(successor) = placement.decide(&comparison, interval, now())
             && core.keeps_up(successor).await

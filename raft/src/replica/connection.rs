@@ -7,6 +7,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use http_body_util::BodyExt as _;
 use hydrascale_budget::Intercepted;
 use hydrascale_rpc::join_server::JoinServer;
 use hydrascale_rpc::peer_server::PeerServer;
@@ -25,14 +26,13 @@ use tonic::codegen::http::{HeaderValue, Request, Response};
 
 use super::service::PeerService;
 use super::silence::Silence;
-use crate::counters::Counters;
 use crate::membership::invite::JoinService;
-use crate::replication::core::IN_FLIGHT_MAX;
+use crate::replication::core::{Core, IN_FLIGHT_MAX};
 use crate::replication::network::envelope::{PROGRESS, SEEN};
 use crate::replication::network::{
-    Inbound, Incarnations, JOIN_BYTES_MAX, MESSAGE_BYTES_MAX, PeerInfo, Refusal,
+    ENTRY_PATHS, JOIN_BYTES_MAX, MESSAGE_BYTES_MAX, PeerInfo, Refusal,
 };
-use crate::timing::Timing;
+use crate::timing::{Timing, now};
 
 /// Concurrent calls of one connection: the full window of a replica and some control traffic.
 const STREAMS_MAX: u32 = IN_FLIGHT_MAX as u32 + 128;
@@ -105,9 +105,9 @@ impl Connections {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let caller = info.name().map(|name| name.replica_id);
-        caller.inspect(|id| self.services.inbound.opened(*id));
+        caller.inspect(|id| self.services.core.inbound.opened(*id));
         self.serve_calls(stream, info, caller).await;
-        caller.inspect(|id| self.services.inbound.closed(*id));
+        caller.inspect(|id| self.services.core.inbound.closed(*id));
     }
 
     async fn serve_calls<S>(&self, stream: S, info: PeerInfo, caller: Option<u64>)
@@ -143,7 +143,7 @@ impl Connections {
         let mut connection = pin!(connection);
         let ended = tokio::select! {
             biased;
-            () = exhausted.notified() => return self.services.counters.requests_refused.add_one(),
+            () = exhausted.notified() => return self.services.core.counters.requests_refused.add_one(),
             ended = connection.as_mut() => ended,
             () = silence.wait(self.timing.idle_check()), if certified => {
                 return tracing::debug!("silent peer connection closed");
@@ -183,28 +183,20 @@ where
 pub(crate) struct Services {
     peer: PeerServer<PeerService>,
     join: JoinServer<JoinService>,
-    incarnations: Incarnations,
-    inbound: Inbound,
-    counters: Arc<Counters>,
+    core: Arc<Core>,
 }
 
 impl Services {
     /// Creates the services.
-    pub(crate) fn new(
-        peer: PeerService,
-        join: JoinService,
-        incarnations: Incarnations,
-        inbound: Inbound,
-        counters: Arc<Counters>,
-    ) -> Self {
+    pub(crate) fn new(core: &Arc<Core>) -> Self {
+        let peer = PeerService::new(Arc::clone(core));
+        let join = JoinService::new(Arc::clone(core));
         Self {
             peer: PeerServer::new(peer)
                 .max_decoding_message_size(MESSAGE_BYTES_MAX)
                 .max_encoding_message_size(MESSAGE_BYTES_MAX),
             join: JoinServer::new(join).max_decoding_message_size(JOIN_BYTES_MAX),
-            incarnations,
-            inbound,
-            counters,
+            core: Arc::clone(core),
         }
     }
 
@@ -220,12 +212,13 @@ impl Services {
             return self.join.call(request).await;
         }
         let Some(caller) = caller else {
-            self.counters.requests_refused.add_one();
+            self.core.counters.requests_refused.add_one();
             return Ok(Refusal::NoCertificate.into_status().into_http());
         };
+        let request = self.observed(request, caller);
         let mut response = self.peer.call(request).await?;
-        let own = self.incarnations.own();
-        let seen = self.incarnations.seen(caller);
+        let own = self.core.pool.incarnations().own();
+        let seen = self.core.pool.incarnations().seen(caller);
         for (name, progress) in [(PROGRESS, Some(own)), (SEEN, seen)] {
             let value =
                 progress.and_then(|progress| HeaderValue::try_from(progress.to_string()).ok());
@@ -234,6 +227,23 @@ impl Services {
             }
         }
         Ok(response)
+    }
+
+    /// Reports the progress of a request with entries, which the service sees only when complete.
+    fn observed(&self, request: Request<Incoming>, caller: u64) -> Request<Body> {
+        if !ENTRY_PATHS.contains(&request.uri().path()) {
+            return request.map(Body::new);
+        }
+        let core = Arc::clone(&self.core);
+        let opened_at = now();
+        request.map(|body| {
+            Body::new(body.map_frame(move |frame| {
+                if let Some(data) = frame.data_ref() {
+                    core.note_arrival(caller, data.len(), opened_at);
+                }
+                frame
+            }))
+        })
     }
 }
 

@@ -32,7 +32,7 @@ use crate::timing::now;
 const FORWARDS_MAX: usize = 4 * IN_FLIGHT_MAX;
 
 /// Timeout between two chunks of a snapshot from its sender.
-const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Serves the RPCs of the log and its replicas. The guard checks every request first.
 pub(crate) struct PeerService {

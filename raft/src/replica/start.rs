@@ -15,7 +15,6 @@ use super::observe::{initial_status, observe};
 use super::open::{
     bind, check_dir, open_storage, read_credentials, read_identity, remember_damage, unreadable,
 };
-use super::service::PeerService;
 use super::stop::{Inner, StopTokens};
 use super::verify::watch_store;
 use crate::counters::Counters;
@@ -24,7 +23,6 @@ use crate::fatal_slot::FatalSlot;
 use crate::log::storage::{OpenError, Storage, StorageConfig};
 use crate::membership::admission::request_admission;
 use crate::membership::certificates::certify;
-use crate::membership::invite::JoinService;
 use crate::membership::leadership::keep_best_leader;
 use crate::membership::placement::place_leader;
 use crate::membership::reconcile::reconcile;
@@ -252,6 +250,7 @@ async fn build_core(
         election_pauses: Default::default(),
         unresponsive: Default::default(),
         inbound: Inbound::default(),
+        arrivals: Default::default(),
         activity: Activity::new(timing),
         probes: Probes::default(),
         health: Default::default(),
@@ -337,13 +336,7 @@ fn serve(prepared: &Prepared, listener: TcpListener) {
 fn connections(prepared: &Prepared) -> Connections {
     let Prepared { core, tasks, stops, .. } = prepared;
     let ends = ConnectionTokens { drain: stops.serving.clone(), close: stops.closing.clone() };
-    let peer = PeerService::new(Arc::clone(core));
-    let join = JoinService::new(Arc::clone(core));
-    let incarnations = core.pool.incarnations().clone();
-    let inbound = core.inbound.clone();
-    let counters = Arc::clone(&core.counters);
-    let services = Services::new(peer, join, incarnations, inbound, counters);
-    Connections::new(services, core.timing, tasks, &ends)
+    Connections::new(Services::new(core), core.timing, tasks, &ends)
 }
 
 /// Starts consensus and the tasks around it.

@@ -15,6 +15,7 @@ pub(crate) mod propose;
 pub(crate) mod read;
 mod search;
 mod snapshots;
+mod transfers;
 mod window;
 
 use std::sync::atomic::AtomicBool;
@@ -95,6 +96,7 @@ pub(crate) struct Core {
     /// Absent leader that has not answered a probe.
     pub(crate) unresponsive: watch::Sender<Option<u64>>,
     pub(crate) inbound: Inbound,
+    pub(crate) arrivals: transfers::Arrivals,
     pub(crate) activity: Activity,
     pub(crate) probes: Probes,
     pub(crate) health: parking_lot::Mutex<health::Health>,

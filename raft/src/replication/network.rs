@@ -17,6 +17,7 @@ mod inbound;
 mod incarnations;
 mod leader_contact;
 pub(crate) mod message;
+mod pacer;
 mod pool;
 pub(crate) mod snapshot;
 
@@ -28,13 +29,14 @@ pub(crate) use self::guard::{Caller, Guard, PeerInfo, RemovedReplicas};
 pub(crate) use self::inbound::Inbound;
 pub(crate) use self::incarnations::Incarnations;
 pub(crate) use self::leader_contact::LeaderContact;
+pub(crate) use self::pacer::{ENTRY_PATHS, PIECE_BYTES_MIN};
 #[cfg(test)]
 pub(crate) use self::pool::ChannelError;
 pub(crate) use self::pool::{CallError, ConnectionClass, ConnectionPool, Transport};
 #[cfg(any(test, feature = "testing"))]
 pub(crate) use self::pool::{PeerChannel, channel};
 
-/// Maximum size of a message in either direction. Entries are batched up to about 1 MiB, and a
+/// Maximum size of a message in either direction. Entries are batched up to 256 KiB, and a
 /// single entry, which is then sent alone, may have 4 MiB.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 8 << 20;
 
@@ -44,4 +46,4 @@ pub(crate) const JOIN_BYTES_MAX: usize = 16 << 10;
 
 /// Bytes of a snapshot per message: large enough to amortise framing, small enough to cancel
 /// quickly.
-pub(crate) const SNAPSHOT_CHUNK_BYTES: usize = 256 << 10;
+pub(crate) const SNAPSHOT_CHUNK_BYTES: usize = 64 << 10;

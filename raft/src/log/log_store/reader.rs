@@ -84,7 +84,7 @@ impl LogReader {
         if start >= end || last.is_none_or(|last| last.index() < start) {
             return Ok(Vec::new());
         }
-        let entries = self.read(start, Some(end), READ_BYTES_MAX).await?;
+        let entries = self.read(start, Some(end), APPEND_BYTES_MAX).await?;
         if entries.first().is_some_and(|entry| entry.log_id.index() == start) {
             return Ok(entries);
         }
@@ -252,9 +252,12 @@ fn bounds(range: &impl RangeBounds<u64>) -> (u64, Option<u64>) {
     (start, end)
 }
 
-/// Maximum size in bytes of entries read at once, which is also the maximum size of an append
-/// request.
+/// Maximum size in bytes of entries read at once.
 const READ_BYTES_MAX: usize = 1 << 20;
+
+/// Maximum size of an append request with several entries. None of them is stored before all have
+/// arrived, which takes two seconds at 1 Mbit/s.
+const APPEND_BYTES_MAX: usize = 256 << 10;
 
 /// Returns the log's entries after `after`, in order.
 pub(crate) fn log_behind(

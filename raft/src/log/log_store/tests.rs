@@ -64,7 +64,7 @@ async fn a_limited_read_is_bounded_by_bytes_and_never_empty() {
             opened.log.reader.tail().lock().cache = EntryCache::new(0);
         }
         let read = reader.limited_get_log_entries(1, 9).await.unwrap();
-        assert_eq!(indices(&read), [1, 2]);
+        assert_eq!(indices(&read), [1]);
         let results: Vec<_> = reader.entries_stream(2..8).await.collect().await;
         let streamed: Vec<Entry> = results.into_iter().map(Result::unwrap).collect();
         assert_eq!(indices(&streamed), [2, 3, 4, 5, 6, 7]);

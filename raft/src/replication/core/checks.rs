@@ -58,6 +58,7 @@ impl Core {
     fn due_checks(&self, is_urgent: bool, write_due: &mut Instant) -> Vec<Check> {
         let timing = self.timing;
         let others = self.others();
+        let is_transferring = self.is_transferring();
         let interval = |is_changing| match is_urgent || is_changing {
             true => timing.probe(),
             false => timing.check(),
@@ -80,7 +81,10 @@ impl Core {
             let link = timers.links.entry(to).or_default();
             let is_changing = link.is_changing(timing.slow());
             if link.begin(now, interval(is_changing)) {
-                let is_large = is_changing || is_behind || link.attempts() % LARGE_EVERY == 1;
+                // The durations on a long link always vary, and large checks would use up its bandwidth.
+                let varies = is_changing && self.round_trip_to(to) < timing.slow() / 2;
+                let is_suspect = (varies && !is_transferring) || !link.waited().is_zero();
+                let is_large = is_suspect || is_behind || link.attempts() % LARGE_EVERY == 1;
                 let bytes = if is_large { LARGE.len() } else { SMALL_BYTES };
                 due.push(Check::Link { to, bytes });
             }
@@ -97,13 +101,20 @@ impl Core {
         // A longer time has been counted by the timer, or this process was frozen.
         let took = now().saturating_duration_since(began);
         let took = Some(took.min(self.timing.patience())).filter(|_| has_succeeded);
+        let is_loaded = matches!(check, Check::Link { .. }) && self.is_transferring();
         let timers = &mut *self.health.lock();
         let step = match check {
             Check::Disk { .. } => Some(&mut timers.disk),
             Check::Link { to, .. } => timers.links.get_mut(&to),
         };
-        if let Some(step) = step {
-            step.end(took);
+        match step {
+            // The time behind bulk data says nothing about the link.
+            Some(step) if is_loaded && has_succeeded => {
+                step.forgive();
+                step.end(Some(step.usual()));
+            }
+            Some(step) => step.end(took),
+            None => {}
         }
     }
 

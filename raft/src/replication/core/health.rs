@@ -21,8 +21,6 @@ pub(crate) struct Health {
     /// The applied index follows the entries that are here and committed.
     apply: Progress,
     pub(crate) rest: Rest,
-    /// Additional patience with the entries that this leader has not committed yet.
-    transfer_time: Duration,
     received: BTreeMap<u64, Received>,
     advanced_at: Option<Instant>,
     /// Start of this replica's fault.
@@ -132,9 +130,10 @@ impl Core {
     fn fault(&self, view: &View) -> Option<String> {
         let id = self.id();
         let patience = self.timing.patience();
+        let allowance = self.allowance();
         let [disk, apply, log] = {
             let health = self.health.lock();
-            let log = health.log.waited().saturating_sub(health.transfer_time);
+            let log = health.log.waited().saturating_sub(allowance);
             [health.disk.waited(), health.apply.waited(), log].map(|waited| waited > patience)
         };
         if let Some(reason) = self.divergence.halted() {
@@ -231,10 +230,10 @@ impl Core {
             false => Duration::ZERO,
         };
         health.received.retain(|id, _| others.contains(id));
-        let counted = if fault.is_none() { passed } else { Duration::ZERO };
         let down = others.iter().filter(|id| !view.commits(**id)).map(|id| {
             let before = health.down_for.get(id).copied().unwrap_or_default();
-            (*id, before.saturating_add(counted))
+            let counts = fault.is_none() && !self.is_sending_snapshot(*id);
+            (*id, if counts { before.saturating_add(passed) } else { before })
         });
         health.down_for = down.collect();
         let abstains = !view.stands(self.id()) || (has_leader && health.rest.lasts(now));
@@ -254,36 +253,26 @@ impl Core {
         let applied = *self.applied.borrow();
         let now = now();
         let leader = self.leader().filter(|_| self.lacks_leader().is_none());
-        let health = &mut *self.health.lock();
-        let before = health.advanced_at.replace(now).unwrap_or(now);
+        let before = self.health.lock().advanced_at.replace(now).unwrap_or(now);
         let passed = now.saturating_duration_since(before).min(self.timing.idle_check());
-        let steps = health.links.values_mut().chain([&mut health.disk]);
-        steps.for_each(|step| step.advance(passed));
+        let wanted = match leader {
+            _ if self.entries_advanced_within(passed) => None,
+            Some(leader) if leader == self.id() => metrics.last_log_index,
+            // Only the leader can tell whether its uncommitted entries advance, and it reports that.
+            leader => leader.and_then(|id| Some(self.probes.last(id)?.applied_index)),
+        };
+        let health = &mut *self.health.lock();
+        health.disk.advance(passed);
+        for (to, link) in &mut health.links {
+            match self.delivered_within(*to, passed) {
+                true => link.forgive(),
+                false => link.advance(passed),
+            }
+        }
         let committed = metrics.local_committed.map_or(0, |log| log.index());
         health.apply.observe(applied, committed, passed);
-        let appended = match leader {
-            Some(leader) if leader == self.id() => metrics.last_log_index,
-            leader => leader.and_then(|id| Some(health.received.get(&id)?.report.last_log_index)),
-        };
-        health.log.observe(applied, appended.unwrap_or(0), passed);
-        if appended <= Some(applied) || leader != Some(self.id()) {
-            health.transfer_time = Duration::ZERO;
-        }
+        health.log.observe(applied, wanted.unwrap_or(0), passed);
         passed
-    }
-
-    /// Gives an entry of this size, which this leader appends, the time to reach its followers.
-    pub(super) fn expect_transfer(&self, bytes: usize) {
-        let time = self.timing.transfer_time(bytes);
-        if !time.is_zero() {
-            let mut health = self.health.lock();
-            health.transfer_time = health.transfer_time.max(time);
-        }
-    }
-
-    /// Returns the additional time that this leader's uncommitted entries need to be sent.
-    pub(crate) fn transfer_time(&self) -> Duration {
-        self.health.lock().transfer_time
     }
 
     /// Returns the time for which another member has not committed while this replica did.

@@ -1,7 +1,7 @@
 //! Proposes commands from any replica, applied exactly once. The leader appends to the log: its own
 //! commands and those that other replicas forward to it.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use hydrascale_proto::raft::v1::proposal::Body;
@@ -11,13 +11,13 @@ use hydrascale_proto::raft::v1::{
 };
 use openraft::errors::{ClientWriteError, RaftError};
 use prost::Message;
-use tokio::time::{Instant, timeout_at};
 
 use super::Core;
 use crate::error::{AdminError, ProposeError};
 use crate::log::records::{level_needed, refusal_text};
 use crate::log::type_config::{Command, Response};
 use crate::replication::network::{ConnectionClass, MESSAGE_BYTES_MAX};
+use crate::timing::now;
 
 /// Maximum size of a command in bytes: with its metadata and a batch of others it fits into one
 /// message.
@@ -66,8 +66,9 @@ impl Core {
     ) -> Result<Proposed, ProposeError> {
         check_size(&body).inspect_err(|_| self.counters.proposals_too_large.add_one())?;
         self.check_level(level)?;
-        let deadline = Instant::now() + self.config.request_timeout;
-        let opening = timeout_at(deadline, self.window.open(&self.counters));
+        let began = now();
+        let opening =
+            tokio::time::timeout(self.config.request_timeout, self.window.open(&self.counters));
         let ticket = opening.await.map_err(|_| ProposeError::NotProposed {
             reason: "too many commands are in flight".to_owned(),
         })?;
@@ -82,8 +83,7 @@ impl Core {
         };
         let mut attempts = Attempts::default();
         loop {
-            let timeout = deadline.saturating_duration_since(Instant::now());
-            if timeout.is_zero() {
+            if self.has_expired(began) {
                 return Err(attempts.give_up());
             }
             if self.stopping.is_cancelled() {
@@ -96,14 +96,19 @@ impl Core {
             }
             proposal.lowest_unacked = ticket.lowest_unacked();
             let target = attempts.hint.take().or_else(|| self.leader());
-            let appended = self.attempt(target, proposal.clone(), traceparent, timeout);
-            if let Some(proposed) = attempts.record(target, appended.await)? {
-                return self.applied_here(proposed, deadline).await;
+            let attempt =
+                self.attempt(target, proposal.clone(), traceparent, self.time_left(began));
+            let appended = tokio::select! {
+                biased;
+                appended = attempt => appended,
+                () = self.expired(began) => Appended::Unknown("not committed in time".to_owned()),
+            };
+            if let Some(proposed) = attempts.record(target, appended)? {
+                return self.applied_here(proposed, began).await;
             }
             self.counters.proposal_retries.add_one();
             if attempts.hint.is_none() {
-                let timeout = deadline.saturating_duration_since(Instant::now());
-                self.await_other_leader(target, timeout).await;
+                self.await_other_leader(target, self.time_left(began)).await;
             }
         }
     }
@@ -172,7 +177,6 @@ impl Core {
             return Appended::NotTaken(reason.to_owned());
         };
         (proposal.stamped_ms, proposal.time_epoch) = (stamp.ms, stamp.epoch);
-        self.expect_transfer(proposal.encoded_len());
         let writing = self.raft.client_write(Command(proposal));
         let Ok(written) = tokio::time::timeout(timeout, writing).await else {
             return Appended::Unknown(format!("not committed within {timeout:?}"));
@@ -249,10 +253,14 @@ impl Core {
     async fn applied_here(
         &self,
         proposed: Proposed,
-        deadline: Instant,
+        began: Instant,
     ) -> Result<Proposed, ProposeError> {
-        let timeout = deadline.saturating_duration_since(Instant::now());
-        match self.wait_applied(proposed.index, timeout).await {
+        let applied = tokio::select! {
+            biased;
+            applied = self.wait_applied(proposed.index, self.time_left(began)) => applied,
+            () = self.expired(began) => self.wait_applied(proposed.index, Duration::ZERO).await,
+        };
+        match applied {
             Ok(()) => Ok(proposed),
             Err(behind) => Err(ProposeError::Unknown {
                 reason: format!("it is committed at index {}, but {behind}", proposed.index),

@@ -22,6 +22,7 @@ use tower::util::BoxCloneSyncService;
 use tower::{Service, ServiceExt, service_fn};
 
 use super::envelope::{PROGRESS, SEEN, progress_in};
+use super::pacer::{Pacer, SendWindow};
 use super::{AddressBook, Dialer, Envelope, Incarnations, MESSAGE_BYTES_MAX, Move, Refusal};
 use crate::Fatal;
 use crate::fatal_slot::FatalSlot;
@@ -96,6 +97,14 @@ struct PeerChannels {
     log: PeerChannel,
     bulk: PeerChannel,
     application: PeerChannel,
+    pacers: Pacers,
+}
+
+/// Kept when connections are replaced, because transfers continue on the old ones.
+#[derive(Clone, Default)]
+struct Pacers {
+    log: Arc<Pacer>,
+    bulk: Arc<Pacer>,
 }
 
 impl ConnectionPool {
@@ -166,7 +175,8 @@ impl ConnectionPool {
     /// Returns a client on the connection of `class`; it connects at its first use.
     pub(crate) fn client(&self, target: u64, class: ConnectionClass) -> PeerClient<PeerChannel> {
         let mut channels = self.0.channels.lock();
-        let peer = channels.entry(target).or_insert_with(|| self.channels_to(target));
+        let peer =
+            channels.entry(target).or_insert_with(|| self.channels_to(target, Pacers::default()));
         let channel = match class {
             ConnectionClass::Control => &peer.control,
             ConnectionClass::Log => &peer.log,
@@ -285,7 +295,7 @@ impl ConnectionPool {
     pub(crate) async fn redial(&self, timeout: Duration) {
         let targets: Vec<u64> = self.0.channels.lock().keys().copied().collect();
         for target in targets {
-            let peer = self.channels_to(target);
+            let peer = self.channels_to(target, self.pacers(target));
             for channel in [&peer.control, &peer.log] {
                 let mut request = self.request(target, IdentifyRequest::default());
                 request.set_timeout(timeout);
@@ -299,13 +309,28 @@ impl ConnectionPool {
         }
     }
 
-    fn channels_to(&self, target: u64) -> PeerChannels {
+    /// Returns the window of the entries and commands that are sent to `target`.
+    pub(crate) fn log_window(&self, target: u64) -> SendWindow {
+        self.pacers(target).log.window()
+    }
+
+    /// Returns the window of the snapshots that are sent to `target`.
+    pub(crate) fn snapshot_window(&self, target: u64) -> SendWindow {
+        self.pacers(target).bulk.window()
+    }
+
+    fn pacers(&self, target: u64) -> Pacers {
+        self.0.channels.lock().get(&target).map(|peer| peer.pacers.clone()).unwrap_or_default()
+    }
+
+    fn channels_to(&self, target: u64, pacers: Pacers) -> PeerChannels {
         let open = |class| self.0.transport.open(target, class);
         PeerChannels {
             control: open(ConnectionClass::Control),
-            log: open(ConnectionClass::Log),
-            bulk: open(ConnectionClass::Bulk),
+            log: pacers.log.paced(open(ConnectionClass::Log)),
+            bulk: pacers.bulk.paced(open(ConnectionClass::Bulk)),
             application: open(ConnectionClass::Application),
+            pacers,
         }
     }
 

@@ -1,7 +1,6 @@
 //! Append streams to another replica: entries in order on the log connection, many in flight at
 //! once.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -12,7 +11,6 @@ use openraft::base::BoxStream;
 use openraft::errors::RPCError;
 use openraft::raft::{AppendEntriesRequest, AppendResult};
 use parking_lot::Mutex;
-use prost::Message as _;
 use tonic::Streaming;
 
 use super::{C, PeerNetwork, malformed};
@@ -34,14 +32,12 @@ impl PeerNetwork {
         let Some(first) = input.next().await else {
             return Ok(Box::pin(stream::empty()));
         };
-        let timing = self.factory.timing;
-        let timeout = timing.append_answer();
-        let pending = Arc::new(PendingRequests::default());
+        let timeout = self.factory.timing.stall();
+        let pending = Arc::new(Mutex::new(PendingRequests::default()));
         let sent = Arc::clone(&pending);
         let outbound = stream::iter([first]).chain(input).map(move |request| {
-            let message = append_to_proto(&request);
-            sent.sent(timing.transfer_time(message.encoded_len()));
-            message
+            sent.lock().sent();
+            append_to_proto(&request)
         });
         let request = self.pool().request(self.target, outbound);
         let mut client = self.pool().client(self.target, ConnectionClass::Log);
@@ -73,37 +69,40 @@ impl PeerNetwork {
     }
 }
 
-/// Times at which the timeouts start, for the requests of an append stream that have no response
-/// yet.
+/// Requests of an append stream that have no response yet.
 #[derive(Default)]
-struct PendingRequests(Mutex<VecDeque<Instant>>);
+struct PendingRequests {
+    count: usize,
+    /// Start of the wait for the next response.
+    since: Option<Instant>,
+}
 
 impl PendingRequests {
-    /// Adds a request. It is transferred after the earlier ones.
-    fn sent(&self, transfer: Duration) {
-        let mut pending = self.0.lock();
-        let start = pending.back().map_or_else(now, |last| now().max(*last));
-        pending.push_back(start.checked_add(transfer).unwrap_or(start));
+    fn sent(&mut self) {
+        self.count += 1;
+        self.since.get_or_insert_with(now);
     }
 
-    fn answered(&self) {
-        self.0.lock().pop_front();
+    fn answered(&mut self) {
+        self.count = self.count.saturating_sub(1);
+        self.since = (self.count > 0).then(now);
     }
 
-    /// Returns the waiting time of the oldest request.
-    fn longest(&self) -> Duration {
-        self.0.lock().front().map_or(Duration::ZERO, |sent| now().saturating_duration_since(*sent))
+    /// Returns the time for which requests have waited without a response or other progress.
+    fn stalled_for(&self, advanced_at: Option<Instant>) -> Duration {
+        let since = self.since.map(|since| advanced_at.map_or(since, |at| at.max(since)));
+        since.map_or(Duration::ZERO, |at| now().saturating_duration_since(at))
     }
 }
 
-/// Responses of an append stream. A stream without open requests may be idle for any time; an open
-/// request must get a response within `timeout`.
+/// Responses of an append stream. A stream without open requests may be idle for any time; one with
+/// open requests must advance within `timeout`.
 struct AppendResponses<'s> {
     network: &'s mut PeerNetwork,
     replies: Streaming<pb::AppendReply>,
     /// Start of the other replica that sends the responses.
     start: Progress,
-    pending: Arc<PendingRequests>,
+    pending: Arc<Mutex<PendingRequests>>,
     timeout: Duration,
     ended: bool,
 }
@@ -118,14 +117,19 @@ impl AppendResponses<'_> {
             Ok(None) => return None,
             Err(error) => Err(self.network.rpc_error(&error, RPCTypes::AppendEntries)),
         };
-        self.pending.answered();
+        self.pending.lock().answered();
         self.ended = !matches!(answer, Ok(Ok(_)));
         Some((answer, self))
     }
 
+    fn stalled_for(&self) -> Duration {
+        let window = self.network.pool().log_window(self.network.target);
+        self.pending.lock().stalled_for(window.advanced_at)
+    }
+
     async fn receive(&mut self) -> Result<Option<pb::AppendReply>, CallError> {
         loop {
-            let rest = self.timeout.saturating_sub(self.pending.longest());
+            let rest = self.timeout.saturating_sub(self.stalled_for());
             let pool = self.network.pool();
             match tokio::time::timeout(rest, self.replies.message()).await {
                 // A later start of the replica may have been seen since the stream was opened.
@@ -135,7 +139,7 @@ impl AppendResponses<'_> {
                     return Ok(reply);
                 }
                 Ok(Err(status)) => return Err(pool.classify_error(self.network.target, &status)),
-                Err(_) if self.pending.longest() >= self.timeout => {
+                Err(_) if self.stalled_for() >= self.timeout => {
                     return Err(CallError::TimedOut { timeout: self.timeout });
                 }
                 Err(_) => {}
@@ -216,17 +220,19 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_large_request_and_those_behind_it_get_time_for_the_transfer() {
-        let timing = Timing::new(1);
-        let timeout = timing.append_answer();
-        let pending = PendingRequests::default();
-        for bytes in [100, 4 << 20, 100] {
-            pending.sent(timing.transfer_time(bytes));
-        }
-        tokio::time::advance(5 * timeout).await;
-        for waited in [5 * timeout, timeout, timeout] {
-            assert_eq!(pending.longest(), waited);
+    async fn requests_stall_only_while_neither_responses_nor_receipts_arrive() {
+        let minute = Duration::from_secs(60);
+        let mut pending = PendingRequests::default();
+        pending.sent();
+        tokio::time::advance(minute).await;
+        pending.sent();
+        assert_eq!(pending.stalled_for(None), minute);
+        let receipt = Some(now());
+        assert_eq!(pending.stalled_for(receipt), Duration::ZERO);
+        for expected in [minute, Duration::ZERO] {
             pending.answered();
+            tokio::time::advance(minute).await;
+            assert_eq!(pending.stalled_for(receipt), expected);
         }
     }
 }
