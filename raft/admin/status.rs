@@ -168,6 +168,8 @@ pub struct MemberStatus {
     pub link_ms: Option<u64>,
     /// Replicas that respond, but that it cannot connect to or send large messages to.
     pub broken_links: Vec<ReplicaId>,
+    /// Replicas to which it has had more changes to send than the link carries.
+    pub saturated_links: Vec<ReplicaId>,
     /// True if it is not reachable and its last start was refused, because its data directory went
     /// back in time.
     pub went_back: bool,

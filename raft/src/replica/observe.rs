@@ -217,6 +217,7 @@ impl Core {
             fault: report.map_or_else(silent, |report| report.fault.clone()),
             sync_ms: report.map(|report| millis(report.usual_sync)),
             broken_links: view.broken_links(id).map(ReplicaId).collect(),
+            saturated_links: self.saturated_links(id).into_iter().map(ReplicaId).collect(),
             went_back: recent.is_none() && self.pool.incarnations().is_rejected(id),
             ..MemberStatus::default()
         }

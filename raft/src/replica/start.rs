@@ -259,6 +259,7 @@ async fn build_core(
         disk: Disk::default(),
         damage: OnceLock::new(),
         window: Window::default(),
+        backpressure: Default::default(),
         membership: tokio::sync::Mutex::new(()),
         stopping,
         tls,

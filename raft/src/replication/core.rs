@@ -1,6 +1,7 @@
 //! State and functions shared by all parts of a running replica.
 
 mod activity;
+mod backpressure;
 mod checks;
 pub(crate) mod clock;
 mod disk;
@@ -108,6 +109,7 @@ pub(crate) struct Core {
     /// Damage that was found in the store while the replica ran.
     pub(crate) damage: OnceLock<String>,
     pub(crate) window: Window,
+    pub(crate) backpressure: backpressure::Backpressure,
     pub(crate) reads: mpsc::Sender<ReadRequest>,
     /// Lock of the leader that makes membership decisions and changes one at a time.
     pub(crate) membership: tokio::sync::Mutex<()>,

@@ -8,7 +8,19 @@ const CLOCK_OFFSET_WARNING_MS: u64 = 2000;
 
 /// Returns the warnings, the most urgent first.
 pub(crate) fn warnings(status: &Status) -> Vec<Finding> {
-    let checks = [state, fault, link, dir, conflict, clock, round_trip, slow_link, slow_disk, disk];
+    let checks = [
+        state,
+        fault,
+        link,
+        dir,
+        conflict,
+        clock,
+        round_trip,
+        saturated_link,
+        slow_link,
+        slow_disk,
+        disk,
+    ];
     let of_members = checks.into_iter().flat_map(|check| {
         let members = status.members.iter();
         members.filter_map(move |member| check(status, member))
@@ -92,6 +104,19 @@ fn link(status: &Status, member: &MemberStatus) -> Option<Finding> {
     let link = links.find(|link| faults().all(|fault| fault != link))?;
     let problem = format!("replica {id} ({name}): {link}");
     Some(Finding::of_replicas(FindingCode::LinkBroken, &[*id], problem))
+}
+
+fn saturated_link(_: &Status, member: &MemberStatus) -> Option<Finding> {
+    let MemberStatus { id, name, saturated_links, .. } = member;
+    let targets: Vec<String> =
+        saturated_links.iter().map(|to| format!("to replica {to}")).collect();
+    (!targets.is_empty()).then(|| {
+        let problem = format!(
+            "the link from replica {id} ({name}) {} is too slow for the rate of changes",
+            targets.join(" and ")
+        );
+        Finding::of_replicas(FindingCode::LinkSaturated, &[*id], problem)
+    })
 }
 
 /// Lost packets delay large messages, but hardly the shortest round trip.
@@ -271,6 +296,10 @@ mod tests {
             (
                 "messages take 400 ms",
                 warnings_of(|member| (member.link_ms, member.round_trip_ms) = (Some(400), Some(1))),
+            ),
+            (
+                "to replica 3 is too slow",
+                warnings_of(|member| member.saturated_links = vec![ReplicaId(3)]),
             ),
             ("sync takes 150 ms", warnings_of(|member| member.sync_ms = Some(150))),
             ("went back", warnings_of(|member| member.went_back = true)),

@@ -9,7 +9,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use super::Core;
 use super::elections::ElectionPause;
 use crate::health::{Outage, Progress, Report, Rest, Scope, Step, View};
-use crate::timing::{millis, now};
+use crate::timing::{is_within, millis, now};
 
 /// Timers and reports from which the health follows.
 #[derive(Debug, Default)]
@@ -38,6 +38,7 @@ struct Received {
     at: Instant,
     incarnation: u64,
     report: Report,
+    saturated_links: Vec<u64>,
 }
 
 impl Core {
@@ -204,6 +205,7 @@ impl Core {
     /// fault, so that all must find out soon whether they share it.
     pub(super) fn advance_health(&self) -> bool {
         let passed = self.advance_steps();
+        self.observe_backlogs(passed);
         let view = self.view();
         let others = self.others();
         let now = now();
@@ -280,6 +282,23 @@ impl Core {
         self.health.lock().down_for.get(&id).copied()
     }
 
+    /// Returns the replicas to which `from` has more to send than the link carries.
+    pub(crate) fn saturated_links(&self, from: u64) -> Vec<u64> {
+        if from == self.id() {
+            return self
+                .others()
+                .into_iter()
+                .filter(|to| self.backpressure.is_saturated(*to))
+                .collect();
+        }
+        let health = self.health.lock();
+        let recent = health
+            .received
+            .get(&from)
+            .filter(|latest| is_within(Some(latest.at), self.timing.stall()));
+        recent.map(|latest| latest.saturated_links.clone()).unwrap_or_default()
+    }
+
     /// Returns the median duration of a large message to another member.
     pub(crate) fn usual_link(&self, id: u64) -> Option<Duration> {
         self.health.lock().links.get(&id).map(Step::usual)
@@ -289,9 +308,12 @@ impl Core {
     pub(crate) fn own_report(&self) -> Option<pb::HealthReport> {
         let report = self.view().reports.remove(&self.id())?;
         let age = |at| millis(now().saturating_duration_since(at));
-        let link =
-            |(to, time): (u64, Option<Duration>)| pb::LinkReport { to, ms: time.map(millis) };
         let distance = |(to, time)| pb::Distance { to, ms: millis(time) };
+        let link = |(to, time): (u64, Option<Duration>)| pb::LinkReport {
+            to,
+            ms: time.map(millis),
+            saturated: self.backpressure.is_saturated(to),
+        };
         Some(pb::HealthReport {
             incarnation: self.incarnation,
             fault: report.fault,
@@ -314,6 +336,8 @@ impl Core {
         let incarnation = report.incarnation;
         let links = report.links.iter().take(LINKS_MAX);
         let distances = report.distances.iter().take(LINKS_MAX);
+        let saturated_links =
+            links.clone().filter(|link| link.saturated).map(|link| link.to).collect();
         let report = Report {
             fault: report.fault.map(|fault| format!("{fault:.FAULT_CHARS_MAX$}")),
             is_stuck: report.stuck,
@@ -330,7 +354,7 @@ impl Core {
         if report.fault.is_some() {
             self.activity.note();
         }
-        let received = Received { at: now(), incarnation, report };
+        let received = Received { at: now(), incarnation, report, saturated_links };
         let health = &mut *self.health.lock();
         let before = health.received.insert(from, received);
         if before.is_none_or(|before| before.incarnation != incarnation) {

@@ -64,8 +64,10 @@ impl Core {
         level: u32,
         traceparent: &str,
     ) -> Result<Proposed, ProposeError> {
-        check_size(&body).inspect_err(|_| self.counters.proposals_too_large.add_one())?;
+        let bytes =
+            check_size(&body).inspect_err(|_| self.counters.proposals_too_large.add_one())?;
         self.check_level(level)?;
+        let _room = self.reserve_bytes(bytes).await?;
         let began = now();
         let opening =
             tokio::time::timeout(self.config.request_timeout, self.window.open(&self.counters));
@@ -402,7 +404,7 @@ impl Attempts {
     }
 }
 
-fn check_size(body: &Body) -> Result<(), ProposeError> {
+fn check_size(body: &Body) -> Result<usize, ProposeError> {
     let bytes = match body {
         Body::Command(command) => command.len(),
         Body::Admin(admin) => admin.encoded_len(),
@@ -410,7 +412,7 @@ fn check_size(body: &Body) -> Result<(), ProposeError> {
     if bytes > COMMAND_BYTES_MAX {
         return Err(ProposeError::TooLarge { bytes, max: COMMAND_BYTES_MAX });
     }
-    Ok(())
+    Ok(bytes)
 }
 
 /// Returns the id of the proposer, a different one for each start of a replica: sequence numbers

@@ -89,6 +89,9 @@ codes! {
     RepeatedRepairs = "repeated_repairs", Warning, "check its disk and its host";
     /// Large messages from one replica do not reach another.
     LinkBroken = "link_broken", Warning, "fix the network between the two hosts";
+    /// Changes wait for a link between two replicas.
+    LinkSaturated = "link_saturated", Warning,
+        "unless a replica is catching up, add bandwidth, fix packet loss, or write less";
     /// Large messages between two replicas are slow.
     LinkSlow = "link_slow", Warning, "check the link for lost packets, and both hosts for load";
     /// A replica is too far away for the timeouts of the cluster.
