@@ -94,7 +94,7 @@ pub(crate) struct Core {
     /// True while this leader lacks a quorum and sends no heartbeats.
     pub(crate) is_quiet: AtomicBool,
     pub(crate) election_pauses: elections::ElectionPauses,
-    /// Absent leader that has not answered a probe.
+    /// Absent leader that has refused a connection or has not answered a probe.
     pub(crate) unresponsive: watch::Sender<Option<u64>>,
     pub(crate) inbound: Inbound,
     pub(crate) arrivals: transfers::Arrivals,

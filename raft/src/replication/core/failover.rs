@@ -13,13 +13,11 @@ use futures::future::ready;
 use futures::stream::FuturesUnordered;
 use hydrascale_proto::raft::v1::IdentifyRequest;
 use openraft::raft::TransferLeaderRequest;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{sleep, sleep_until};
 
 use super::Core;
+use crate::replication::network::ConnectionClass;
 use crate::timing::Timing;
-
-/// Number of round trips that a distant leader has for its answer, beyond [`Timing::silence`].
-const ROUND_TRIPS_TO_ANSWER: u32 = 4;
 
 /// Monitors the leader, until the replica stops.
 pub(crate) async fn watch_leader(core: Arc<Core>) {
@@ -29,9 +27,10 @@ pub(crate) async fn watch_leader(core: Arc<Core>) {
         if let Some(leader) = core.leader() {
             tokio::select! {
                 biased;
-                () = core.replace_if_gone(leader) => {}
-                () = core.await_unanswered_probe(leader) => core.replace_unresponsive(leader).await,
+                () = core.await_return(leader) => {}
+                () = core.replace_once_gone(leader) => {}
             }
+            core.unresponsive.send_replace(None);
         }
         let follows = core.leader().is_some_and(|leader| leader != core.id());
         let overdue_at = core.contact.last() + core.timing.silence();
@@ -51,54 +50,74 @@ pub(crate) async fn watch_leader(core: Arc<Core>) {
 struct Backoff {
     next: Duration,
     longest: Duration,
-    until: Instant,
 }
 
 impl Backoff {
     fn new(timing: Timing) -> Self {
-        Self {
-            next: timing.leader_check(),
-            longest: timing.leader_check().saturating_mul(80),
-            until: Instant::now(),
-        }
+        Self { next: timing.leader_check(), longest: timing.leader_check().saturating_mul(80) }
     }
 
-    fn is_over(&self) -> bool {
-        Instant::now() >= self.until
-    }
-
-    fn begin(&mut self) {
-        self.until = Instant::now() + self.next;
+    async fn wait(&mut self) {
+        sleep(self.next).await;
         self.next = self.next.saturating_mul(2).min(self.longest);
     }
 }
 
 impl Core {
-    /// Checks `leader` again and again while it is absent, and takes over if its process has ended.
-    async fn replace_if_gone(&self, leader: u64) {
-        let mut backoff = Backoff::new(self.timing);
-        while let Some(absence) = self.absence_of(leader) {
+    /// Waits until `leader` is no longer absent, or has been replaced.
+    async fn await_return(&self, leader: u64) {
+        while self.is_absent(leader) {
             self.activity.note();
-            if absence >= self.absence_before_failover(leader) && backoff.is_over() {
-                backoff.begin();
-                if self.is_gone_for_a_majority(leader).await {
-                    self.take_over(leader).await;
-                }
-            }
             sleep(self.timing.leader_check()).await;
         }
     }
 
-    /// Probes `leader` until it fails to answer in time.
-    async fn await_unanswered_probe(&self, leader: u64) {
+    /// Waits for evidence that `leader` does not run, and then tries to take over until cancelled.
+    /// All voters collect their evidence at the same time, so a confirmation takes one round trip.
+    async fn replace_once_gone(&self, leader: u64) {
+        tokio::select! {
+            biased;
+            () = self.await_refusal(leader) => {}
+            () = self.await_unanswered_probe(leader) => {}
+        }
+        self.unresponsive.send_replace(Some(leader));
+        sleep(self.time_until_turn(leader)).await;
+        let mut backoff = Backoff::new(self.timing);
         loop {
-            let distance = self.round_trip_to(leader) * ROUND_TRIPS_TO_ANSWER;
-            let timeout = self.config.request_timeout;
-            let request = IdentifyRequest::default();
+            if self.is_gone_for_a_majority(leader).await {
+                self.take_over(leader).await;
+            }
+            backoff.wait().await;
+        }
+    }
+
+    /// Waits until `leader` has closed its connections and refuses a new one.
+    async fn await_refusal(&self, leader: u64) {
+        let mut backoff = Backoff::new(self.timing);
+        while self.inbound.lost_for(leader).is_none() || !self.pool.is_refused(leader).await {
+            backoff.wait().await;
+        }
+    }
+
+    /// Probes `leader` until it fails to answer in time. A lost segment delays only one connection,
+    /// so each probe is sent on two.
+    async fn await_unanswered_probe(&self, leader: u64) {
+        let probe = |class| {
+            self.pool.call(
+                leader,
+                class,
+                self.config.request_timeout,
+                IdentifyRequest::default(),
+                |mut client, request| async move { client.identify(request).await },
+            )
+        };
+        loop {
+            let timeout = self.timing.silence().max(self.round_trip_to(leader) * 2);
             tokio::select! {
                 biased;
-                Ok(_) = self.pool.identify(leader, timeout, request) => {}
-                () = self.sleep_in_steps(self.timing.silence() + distance) => return,
+                Ok(_) = probe(ConnectionClass::Control) => {}
+                Ok(_) = probe(ConnectionClass::Log) => {}
+                () = self.sleep_in_steps(timeout) => return,
             }
             sleep(self.timing.probe()).await;
         }
@@ -113,21 +132,13 @@ impl Core {
         }
     }
 
-    /// Treats `leader` as ended for as long as it is absent.
-    async fn replace_unresponsive(&self, leader: u64) {
-        self.unresponsive.send_replace(Some(leader));
-        sleep(self.absence_before_failover(leader)).await;
-        self.replace_if_gone(leader).await;
-        self.unresponsive.send_replace(None);
-    }
-
     /// Returns true if this replica's leader is `suspect`, is absent, and refuses connections or has
     /// not answered a probe. A leader may be absent only for the requesting replica, and may have
     /// been replaced.
     pub(crate) async fn misses(&self, suspect: u64) -> bool {
         let mut unresponsive = self.unresponsive.subscribe();
         let is_silent = async { unresponsive.wait_for(|id| *id == Some(suspect)).await.is_ok() };
-        self.absence_of(suspect).is_some()
+        self.is_absent(suspect)
             && tokio::select! {
                 biased;
                 true = is_silent => true,
@@ -135,32 +146,32 @@ impl Core {
             }
     }
 
-    /// Returns the time for which `leader` has had no connection to this replica, or for which its
-    /// heartbeat is overdue; `None` if neither is the case, or this replica does not follow it.
-    fn absence_of(&self, leader: u64) -> Option<Duration> {
-        let overdue = self.contact.silence().checked_sub(self.timing.silence());
-        let absence = overdue.max(self.inbound.lost_for(leader));
-        absence.filter(|_| leader != self.id() && self.leader() == Some(leader))
+    /// Returns true if this replica follows `leader`, and has no connection from it or misses its
+    /// heartbeat.
+    fn is_absent(&self, leader: u64) -> bool {
+        let is_overdue = self.contact.silence() >= self.timing.silence();
+        (is_overdue || self.inbound.lost_for(leader).is_some())
+            && leader != self.id()
+            && self.leader() == Some(leader)
     }
 
-    /// Returns the absence after which this replica acts. The remaining voter with the lowest id
+    /// Returns the time that this replica waits to act. The remaining voter with the lowest id
     /// acts first and each further one waits longer: two at once would split the votes. Those
     /// that have given up leadership recently act last.
-    fn absence_before_failover(&self, leader: u64) -> Duration {
+    fn time_until_turn(&self, leader: u64) -> Duration {
         let stored = self.effective_membership();
         let view = self.view();
         let place = |id: u64| (view.reports.get(&id).is_some_and(|report| report.rests), id);
         let is_earlier = |id: &u64| *id != leader && place(*id) < place(self.id());
         let earlier_voters = stored.voter_ids().filter(is_earlier);
         let before_me = u32::try_from(earlier_voters.count()).unwrap_or(u32::MAX);
-        // A distant voter notices the absence later.
-        self.timing.failover_turn().saturating_mul(before_me) + self.round_trip_to(leader)
+        self.timing.failover_turn().saturating_mul(before_me)
     }
 
     async fn is_gone_for_a_majority(&self, leader: u64) -> bool {
         let stored = self.effective_membership();
         let voters: Vec<u64> = stored.voter_ids().collect();
-        if !self.view().can_lead(self.id()) || !self.misses(leader).await {
+        if !self.view().can_lead(self.id()) || !self.is_absent(leader) {
             return false;
         }
         let others = voters.iter().filter(|id| **id != leader && **id != self.id());

@@ -9,13 +9,15 @@ use hydrascale_proto::raft::v1::{
     Admin, AdminDone, AdminOutcome, ForwardReply, ForwardRequest, Proposal, admin_outcome,
     forward_reply,
 };
+use openraft::ServerState;
+use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
 use prost::Message;
 
 use super::Core;
 use crate::error::{AdminError, ProposeError};
 use crate::log::records::{level_needed, refusal_text};
-use crate::log::type_config::{Command, Response};
+use crate::log::type_config::{Command, Response, TypeConfig};
 use crate::replication::network::{ConnectionClass, MESSAGE_BYTES_MAX};
 use crate::timing::now;
 
@@ -174,6 +176,7 @@ impl Core {
         if self.disk.is_low() {
             return Appended::NotTaken("the leader's disk is nearly full".to_owned());
         }
+        self.await_first_lease().await;
         let Some(stamp) = self.stamp() else {
             let reason = "the leader has not compared its clock with a majority yet";
             return Appended::NotTaken(reason.to_owned());
@@ -203,6 +206,22 @@ impl Core {
             )) => Appended::NotTaken(error.to_string()),
             Err(RaftError::Fatal(fatal)) => Appended::Unknown(fatal.to_string()),
         }
+    }
+
+    /// Waits briefly if this replica has just been elected. openraft rejects commands until a quorum
+    /// has answered a heartbeat, and a distant proposer would lose a round trip by trying again.
+    async fn await_first_lease(&self) {
+        let mut receiver = self.raft.metrics();
+        let is_new = |metrics: &openraft::RaftMetrics<TypeConfig>| {
+            metrics.state == ServerState::Leader
+                && metrics.last_quorum_acked.is_none()
+                && metrics.membership_config.voter_ids().count() > 1
+        };
+        let waiting = async {
+            while is_new(&receiver.borrow_and_update()) && receiver.changed().await.is_ok() {}
+        };
+        // Without a lease, the append reports the failure.
+        let _ = tokio::time::timeout(self.timing.probe(), waiting).await;
     }
 
     async fn forward(
