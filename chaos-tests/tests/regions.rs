@@ -2,12 +2,14 @@
 
 mod leader;
 mod network;
+mod raft;
 
 use hydrascale_kit::Group;
 
 pub(crate) fn group() -> Group {
     Group::new("regions")
         .release(leader::release())
+        .release(raft::release())
         // The test network itself.
         .ci(network::ci())
         .release(network::release())
