@@ -46,6 +46,10 @@ async fn faults(context: Context) -> Result<()> {
     expect(own, &[&Balancer::url()], 0, &[]).await?;
     context.step("a sound cluster has no findings");
 
+    let direct = format!("http://{}", own.client_address());
+    expect(own, &[&direct], 2, &["has no load balancer"]).await?;
+    context.step("a URL without a balancer is named");
+
     idle_policy(own).await?;
     context.step("a part of the policy without an effect is named with its place");
 

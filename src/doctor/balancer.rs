@@ -1,8 +1,10 @@
-//! The load balancer: if it passes on the addresses of clients, and if it uses this replica.
+//! The load balancer: if there is one, if it passes on the addresses of clients, and if it uses this
+//! replica.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use futures::future::join_all;
 use hydrascale_control::{AddressPassing, DIAGNOSIS_PATH, Diagnosis};
 use hyper::Request;
 use tokio::time::timeout;
@@ -15,6 +17,9 @@ use crate::server_url::{Site, describe};
 /// Maximum number of connections that look for this replica. A random choice among five replicas
 /// misses it in one of 45,000 runs.
 const SAMPLES_MAX: usize = 48;
+/// Number of connections that look for a second replica behind an address. A random choice among
+/// three replicas hides it in one of 59,000 runs.
+const SPREAD_SAMPLES: usize = 10;
 
 /// Asks the replica behind `target` how it sees this connection.
 pub(crate) async fn diagnose(
@@ -67,6 +72,58 @@ pub(crate) async fn check_addresses(
         ),
     }
     Ok(Some(diagnosis))
+}
+
+/// Checks that the clients of a cluster connect through a balancer. `answers` has the diagnosis from
+/// each address of the URL.
+pub(crate) async fn check_presence(
+    site: Site<'_>,
+    answers: &[(IpAddr, Diagnosis)],
+    report: &mut Report,
+) {
+    const EFFECT: &str =
+        "so clients stay with a dead or frozen replica for minutes, and miss revocations";
+    const REMEDY: &str = "put HAProxy with haproxy.cfg in front of the replicas (FIRST-CLUSTER.md, \
+                          or REGIONS.md for several sites)";
+    if !answers.iter().any(|(_, diagnosis)| diagnosis.has_other_replicas) {
+        return;
+    }
+    if answers.iter().any(|(_, diagnosis)| diagnosis.has_dial_plan) {
+        return report.warn(
+            Check::Balancer,
+            format!("cluster.dial_plan makes clients connect without a load balancer, {EFFECT}"),
+            format!("{REMEDY}, and remove cluster.dial_plan on every replica"),
+        );
+    }
+    let checks = answers.iter().map(async |(ip, first)| {
+        (first.is_direct && !reaches_another(site, *ip, first).await).then_some(*ip)
+    });
+    let direct: Vec<IpAddr> = join_all(checks).await.into_iter().flatten().collect();
+    if !direct.is_empty() {
+        report.warn(
+            Check::Balancer,
+            format!("{} has no load balancer at {}, {EFFECT}", site.url, list(&direct)),
+            format!(
+                "{REMEDY}; if a balancer forwards packets unchanged and always picks the same \
+                 replica for this host, use `--skip balancer`"
+            ),
+        );
+    }
+}
+
+/// Returns true if `ip` also leads to another replica than the one that answered first. That is the
+/// only sign of a balancer that forwards packets unchanged, such as a Kubernetes Service.
+async fn reaches_another(site: Site<'_>, ip: IpAddr, first: &Diagnosis) -> bool {
+    let sampling = async {
+        for _ in 0..SPREAD_SAMPLES {
+            let answer = diagnose(site.probe, Target::of(site.url, ip)).await;
+            if matches!(answer, Ok(Ok(next)) if next.replica != first.replica) {
+                return true;
+            }
+        }
+        false
+    };
+    timeout(site.probe.timeout * 3, sampling).await.unwrap_or(false)
 }
 
 /// Checks that some of the connections to the URL reach the local replica. A balancer whose health

@@ -88,7 +88,7 @@ impl Site<'_> {
         let port_80 = join_all(ips.iter().map(port_80)).await;
         let has_route = visits.iter().any(|visit| !visit.has_no_route);
         let mut keys = Vec::new();
-        let mut answering = Vec::new();
+        let mut answers = Vec::new();
         for ((ip, visit), port_80) in ips.iter().zip(visits).zip(port_80) {
             if visit.has_no_route && has_route {
                 report.skip(&[Check::Names], format!("this host has no route to {ip}"));
@@ -97,9 +97,11 @@ impl Site<'_> {
             report.merge(visit.report);
             report.merge(port_80);
             keys.extend(visit.key.map(|key| (*ip, key)));
-            answering.extend(visit.diagnosis.is_some().then_some(*ip));
+            answers.extend(visit.diagnosis.map(|diagnosis| (*ip, diagnosis)));
         }
+        let answering: Vec<IpAddr> = answers.iter().map(|(ip, _)| *ip).collect();
         if self.check_keys(&keys, report) {
+            balancer::check_presence(self, &answers, report).await;
             balancer::check_share(self, &answering, report).await;
         }
         if let Some(diagnosis) = &diagnosis {

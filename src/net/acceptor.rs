@@ -31,6 +31,8 @@ pub struct Connection {
     pub remote: SocketAddr,
     /// True if a sender of the PROXY protocol has named no client, as in a health check.
     pub is_of_balancer: bool,
+    /// True if a balancer has named the client by the PROXY protocol.
+    pub is_forwarded: bool,
     /// Share in the listener's budget.
     pub permit: Arc<Permit>,
     /// Socket below TLS, on the client port.
@@ -56,7 +58,13 @@ impl Acceptor {
             self.source(remote)
         };
         let permit = Arc::new(self.budget.admit(source)?);
-        Ok(Connection { remote, is_of_balancer: false, permit, socket: SocketHandle::default() })
+        Ok(Connection {
+            remote,
+            is_of_balancer: false,
+            is_forwarded: false,
+            permit,
+            socket: SocketHandle::default(),
+        })
     }
 
     /// Reads the PROXY protocol header if the connection is from a balancer that sends one, and
@@ -84,6 +92,7 @@ impl Acceptor {
         let source = match header.ok_or(Rejection::Budget(Refusal::Connections))? {
             Ok(Some(client)) => {
                 connection.remote = canonical(client);
+                connection.is_forwarded = true;
                 self.source(connection.remote)
             }
             Ok(None) => {

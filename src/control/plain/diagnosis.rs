@@ -35,6 +35,15 @@ pub struct Diagnosis {
     pub is_ready: bool,
     /// Whether the caller's address has arrived.
     pub client_address: AddressPassing,
+    /// True if the connection shows no sign of a proxy.
+    #[serde(default)]
+    pub is_direct: bool,
+    /// True if clients are told to dial the replicas themselves (`cluster.dial_plan`).
+    #[serde(default)]
+    pub has_dial_plan: bool,
+    /// True if the cluster has another replica that is not dead.
+    #[serde(default)]
+    pub has_other_replicas: bool,
     /// Value of `server_url`.
     pub server_url: String,
     /// True if the cluster orders its certificate by HTTP-01.
@@ -113,7 +122,7 @@ pub(super) async fn diagnosis(
     Query(ends): Query<Ends>,
     request: Request,
 ) -> Response {
-    let Some(Connection { remote, .. }) = request.extensions().get() else {
+    let Some(Connection { remote, is_forwarded, .. }) = request.extensions().get() else {
         return text(StatusCode::BAD_REQUEST, "served on the client port only");
     };
     let proxies = control.options().trusted_proxies.get();
@@ -122,11 +131,19 @@ pub(super) async fn diagnosis(
     let state = control.cluster().state();
     let relays = state.replicas().filter_map(|replica| ReplicaRelay::of(replica));
     let challenge = state.acme_settings().map(|settings| settings.challenge_type());
+    let replica = control.cluster().replica_id();
+    let client_address = passing(ends, *remote, has_header, is_trusted);
+    let netmaps = control.streams().config();
     let diagnosis = Diagnosis {
-        replica: control.cluster().replica_id(),
+        replica,
         public_key: control.noise_key().ok().map(|key| key.public()),
         is_ready: not_ready(&control).is_none(),
-        client_address: passing(ends, *remote, has_header, is_trusted),
+        client_address,
+        is_direct: client_address == AddressPassing::Passed && !is_forwarded && !has_header,
+        has_dial_plan: netmaps.replicas_serve_server_url && netmaps.lists_replicas,
+        has_other_replicas: state
+            .replicas()
+            .any(|other| other.id != replica && other.down_since.is_none()),
         server_url: control.options().server_url.clone(),
         needs_port_80: challenge == Some(AcmeChallengeType::Http),
         relays: relays.collect(),

@@ -12,7 +12,7 @@ use hydrascale_config::{ApiSecret, ServerUrl};
 use hydrascale_net::clock::{Clock, now};
 use hydrascale_raft::{Keyring, SealingKeys};
 use hydrascale_types::{FindingCode, ReplicaId};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 
 use super::world::{
     Balancer, Issued, LOOPBACK, Replica, SHORT, assert_names, assert_silent, closed_port, cluster,
@@ -107,6 +107,57 @@ async fn a_replica_that_the_balancer_never_uses_is_named() {
     assert_names(&report, Check::Balancer, Warning, &["replicas 2, 3, but never"]);
     // A balancer may choose by the client's address.
     assert_silent(&with(&addrs[2..]).await);
+}
+
+#[tokio::test]
+async fn a_name_with_the_addresses_of_the_replicas_is_no_balancer() {
+    let (first, log) = cluster(1).await;
+    let addr = Replica::default().join(&first).await;
+    assert_silent(&plain(addr).await);
+    let other_ip: IpAddr = "127.0.0.2".parse().unwrap();
+    let listener = TcpListener::bind((other_ip, addr.port())).await.unwrap();
+    Replica::default().serve(&log.join(ReplicaId(2)).await.unwrap(), listener).await;
+    let url = &url(&format!("http://hs.test:{}", addr.port()));
+    let site = Site { probe: &probe(), url, local: None };
+    let mut report = Report::default();
+    Box::pin(site.check_addresses(&[LOOPBACK, other_ip], &mut report)).await;
+    let texts = ["no load balancer at 127.0.0.1, 127.0.0.2", "frozen", "haproxy.cfg"];
+    assert_names(&report, Check::Balancer, Warning, &texts);
+}
+
+#[tokio::test]
+async fn a_balancer_on_the_host_of_its_replica_counts_unless_a_dial_plan_bypasses_it() {
+    let (first, log) = cluster(1).await;
+    let _second = log.join(ReplicaId(2)).await.unwrap();
+    let check = async |balancer: Balancer, replica: Replica| {
+        plain(balancer.start(vec![replica.join(&first).await]).await).await
+    };
+    let replica = Replica { expects_proxy: true, ..Replica::default() };
+    assert_silent(&check(Balancer::SendsProxy, replica.clone()).await);
+    assert_silent(&check(FORWARDS, Replica { trusts_proxy: true, ..Replica::default() }).await);
+    let report = check(Balancer::Tcp, Replica::default()).await;
+    assert_names(&report, Check::Balancer, Warning, &["hides the address"]);
+    let report = check(Balancer::SendsProxy, Replica { has_dial_plan: true, ..replica }).await;
+    assert_names(&report, Check::Balancer, Warning, &["remove cluster.dial_plan"]);
+}
+
+#[tokio::test]
+async fn a_balancer_that_forwards_packets_unchanged_counts() {
+    let (first, log) = cluster(1).await;
+    let mut replicas = vec![first];
+    for id in 2..=5 {
+        replicas.push(log.join(ReplicaId(id)).await.unwrap());
+    }
+    // The kernel distributes the connections among the listeners of one port.
+    let mut addr = SocketAddr::new(LOOPBACK, 0);
+    for replica in &replicas {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.set_reuseport(true).unwrap();
+        socket.bind(addr).unwrap();
+        addr = socket.local_addr().unwrap();
+        Replica::default().serve(replica, socket.listen(16).unwrap()).await;
+    }
+    assert_silent(&plain(addr).await);
 }
 
 #[tokio::test]

@@ -107,6 +107,7 @@ pub(super) struct Replica {
     pub(super) certificate: Option<Issued>,
     pub(super) expects_proxy: bool,
     pub(super) trusts_proxy: bool,
+    pub(super) has_dial_plan: bool,
 }
 
 impl Replica {
@@ -129,7 +130,12 @@ impl Replica {
         };
         let senders = ProxySenders { networks: loopback(self.expects_proxy), is_optional: false };
         let acceptor = Acceptor { senders: senders.into(), ..Acceptor::default() };
-        let streams = MapStreams::new(cluster.clone(), NetmapConfig::default().into(), now);
+        let netmaps = NetmapConfig {
+            replicas_serve_server_url: true,
+            lists_replicas: self.has_dial_plan,
+            ..NetmapConfig::default()
+        };
+        let streams = MapStreams::new(cluster.clone(), netmaps.into(), now);
         let control = Control::new(cluster.clone(), streams, options, ControlMetrics::default());
         let transport = self.certificate.map_or(Transport::Plain, Issued::transport);
         let routes = router(control.clone());
