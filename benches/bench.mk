@@ -5,6 +5,11 @@
 # ROW=headscale. Errors get no backtraces: in a storm, each refused connection of the load generator would capture one.
 # Both versions of the server link the shared RocksDB library of the tests.
 
+# Unless BASELINE is given, the row `regions` compares with version 0.1.0.
+ifeq ($(origin BASELINE) $(filter regions,$(ROW)),file regions)
+BASELINE := 8f1c640f
+endif
+
 BENCH = $(CARGO_TARGET_DIR)/$(PROFILE_DIR)/hs-bench $(if $(RESULTS),--results $(RESULTS))
 BENCH_BASELINE_PROFILE = $(if $(filter debug,$(PROFILE_DIR)),dev,release)
 BENCH_BASELINE = $(BASELINE_SERVER)$(if $(filter release,$(BENCH_BASELINE_PROFILE)),-release)
@@ -18,6 +23,7 @@ BENCH_TOOLS_registrations := etcd
 BENCH_TOOLS_client := tailscale
 BENCH_TOOLS_relay := derper
 BENCH_TOOLS_failover := etcd
+BENCH_TOOLS_regions := etcd tailscale
 BENCH_TOOLS_logins := haproxy node-packages
 BENCH_TOOLS_policy := valgrind
 BENCH_TOOLS_tailnets := tailscale

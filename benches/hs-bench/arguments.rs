@@ -10,6 +10,7 @@ use clap::{Parser, Subcommand};
 use hydrascale_kit::program::Program;
 
 use crate::bench::Side;
+use crate::regions::Measure;
 use crate::rows::{self, Rows};
 
 /// Measure the server beside an earlier version, its peers and the limits of the machine
@@ -34,7 +35,7 @@ pub(crate) struct Arguments {
     /// Measure only these sides [default: all]
     #[arg(long, value_delimiter = ',')]
     pub(crate) sides: Vec<Side>,
-    /// Numbers of nodes, streams, clients, faults or tailnets [default: depends on the row]
+    /// Numbers of nodes, streams, clients, faults, tailnets or log entries [default: depends on the row]
     #[arg(long, value_delimiter = ',')]
     pub(crate) sizes: Vec<NonZeroUsize>,
     /// Duration of one run in seconds [default: depends on the row]
@@ -43,6 +44,18 @@ pub(crate) struct Arguments {
     /// Number of runs of each side [default: depends on the row]
     #[arg(long)]
     pub(crate) pairs: Option<NonZeroUsize>,
+    /// Run only these measures of the row `regions` [default: all]
+    #[arg(long, value_delimiter = ',')]
+    pub(crate) measures: Vec<Measure>,
+    /// Number of samples for each median of the row `regions` [default: depends on the measure]
+    #[arg(long)]
+    pub(crate) samples: Option<NonZeroUsize>,
+    /// Run one side of this measure, as a child process of the row `regions`
+    #[arg(long, hide = true)]
+    pub(crate) part: Option<Measure>,
+    /// Data directory from which that child process starts
+    #[arg(long, hide = true)]
+    pub(crate) template: Option<PathBuf>,
     /// Print the hottest functions of each run, and record no results; needs perf
     #[arg(long)]
     pub(crate) profile: bool,
@@ -84,6 +97,17 @@ impl Arguments {
     /// Returns true if the side is selected.
     pub(crate) fn wants_side(&self, side: Side) -> bool {
         self.sides.is_empty() || self.sides.contains(&side)
+    }
+
+    /// Returns the options that also apply to a child process.
+    pub(crate) fn inherited(&self) -> Vec<String> {
+        let options = [
+            self.server.as_ref().map(|file| format!("--server={}", file.display())),
+            self.baseline.as_ref().map(|file| format!("--baseline={}", file.display())),
+            self.seconds.map(|seconds| format!("--seconds={seconds}")),
+            self.samples.map(|samples| format!("--samples={samples}")),
+        ];
+        options.into_iter().flatten().collect()
     }
 
     /// Checks that the selected servers exist, so that a run does not fail after minutes.

@@ -1,7 +1,7 @@
 //! Services for the rows: options, clusters, profiles and results.
 
 use std::cell::{Cell, RefCell};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fmt, fs};
 
@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::arguments::Arguments;
 use crate::etcd::Etcd;
 use crate::profile::Profile;
+use crate::regions::Measure;
 use crate::results::Results;
 
 /// Subject of a measurement.
@@ -109,6 +110,26 @@ impl Bench {
         self.arguments.wants(row)
     }
 
+    /// Returns true if `--measures` selects this measure.
+    pub(crate) fn wants_measure(&self, measure: Measure) -> bool {
+        self.arguments.measures.is_empty() || self.arguments.measures.contains(&measure)
+    }
+
+    /// Returns the options that also apply to a child process.
+    pub(crate) fn inherited_options(&self) -> Vec<String> {
+        self.arguments.inherited()
+    }
+
+    /// Returns the directory of `--template`.
+    pub(crate) fn template(&self) -> Option<&Path> {
+        self.arguments.template.as_deref()
+    }
+
+    /// Returns the number of `--samples`, or else `default`.
+    pub(crate) fn samples(&self, default: usize) -> usize {
+        self.arguments.samples.map_or(default, usize::from)
+    }
+
     /// Returns the sizes of `--sizes`, or else `default`.
     pub(crate) fn sizes(&self, default: &[usize]) -> Vec<usize> {
         match self.arguments.sizes.as_slice() {
@@ -182,6 +203,7 @@ impl Bench {
             || self.arguments.server.is_some()
             || self.arguments.profile
             || self.arguments.seconds.is_some()
+            || self.arguments.samples.is_some()
             || !self.arguments.sides.is_empty()
     }
 

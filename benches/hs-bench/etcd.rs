@@ -1,22 +1,28 @@
 //! Cluster of three etcd members with default settings, for comparison of failover times and
 //! write rates.
 
-use std::{net::SocketAddr, path::PathBuf, time::Duration};
+use std::{
+    net::{Ipv4Addr, SocketAddr},
+    path::PathBuf,
+    time::Duration,
+};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use hydrascale_kit::http::{self, Endpoint};
 use hydrascale_kit::network::address::replica_ip;
+use hydrascale_kit::network::sites::Host;
 use hydrascale_kit::process::Process;
 use hydrascale_kit::program::Program;
 use hydrascale_kit::traffic::writes::Api;
 use hydrascale_kit::{Context, wait};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::process::Command;
 
 const MEMBERS: usize = 3;
 const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;
 const ASK_LIMIT: Duration = Duration::from_secs(1);
+const TRANSFER_LIMIT: Duration = Duration::from_secs(2);
 const LEADER_LIMIT: Duration = Duration::from_secs(30);
 
 /// Request that puts one key through etcd's JSON API.
@@ -32,12 +38,20 @@ pub(crate) const PUT: Api = Api {
 pub(crate) struct Etcd {
     scratch: PathBuf,
     members: Vec<Option<Process>>,
+    /// Host of each member; empty if they run on loopback.
+    hosts: Vec<Host>,
 }
 
 impl Etcd {
     /// Starts all members and waits for a leader.
     pub(crate) async fn start(context: &Context) -> Result<Self> {
+        Self::start_on(context, Vec::new()).await
+    }
+
+    /// Like [`Self::start`], with each member on one of these hosts.
+    pub(crate) async fn start_on(context: &Context, hosts: Vec<Host>) -> Result<Self> {
         let mut etcd = Self {
+            hosts,
             scratch: context.scratch().to_owned(),
             members: (0..MEMBERS).map(|_| None).collect(),
         };
@@ -61,11 +75,14 @@ impl Etcd {
     /// Starts a stopped member.
     pub(crate) fn up(&mut self, index: usize) -> Result<()> {
         let name = |index: usize| format!("etcd-{index}");
-        let peer = |index: usize| format!("http://{}:{PEER_PORT}", replica_ip(index));
+        let peer = |index: usize| format!("http://{}:{PEER_PORT}", self.ip(index));
         let all: Vec<String> =
             (0..MEMBERS).map(|index| format!("{}={}", name(index), peer(index))).collect();
-        let client = format!("http://{}", Self::address(index));
-        let mut command = Command::new(Program::Etcd.path());
+        let client = format!("http://{}", self.address(index));
+        let mut command = match self.hosts.get(index) {
+            Some(host) => host.command(Program::Etcd.path()),
+            None => Command::new(Program::Etcd.path()),
+        };
         command
             .args(["--name", &name(index), "--data-dir"])
             .arg(self.scratch.join(name(index)))
@@ -91,7 +108,7 @@ impl Etcd {
     pub(crate) async fn leader(&self) -> Result<usize> {
         let known = async || {
             for index in 0..MEMBERS {
-                if Self::is_leader(index).await.unwrap_or(false) {
+                if self.is_leader(index).await.unwrap_or(false) {
                     return Some(index);
                 }
             }
@@ -104,7 +121,7 @@ impl Etcd {
     /// Waits until a member knows the leader.
     pub(crate) async fn wait_ready(&self, index: usize) -> Result<()> {
         let follows = async || {
-            let status = Self::status(index).await.ok()?;
+            let status = self.status(index).await.ok()?;
             status["leader"].as_str().filter(|id| *id != "0").map(drop)
         };
         wait::until("the etcd member knows the leader", LEADER_LIMIT, follows).await?;
@@ -112,23 +129,36 @@ impl Etcd {
     }
 
     /// Returns the client endpoint of a member.
-    pub(crate) fn endpoint(index: usize) -> Endpoint {
-        Endpoint::Tcp(Self::address(index))
+    pub(crate) fn endpoint(&self, index: usize) -> Endpoint {
+        Endpoint::Tcp(self.address(index))
     }
 
     /// Returns the client address of a member.
-    pub(crate) fn address(index: usize) -> SocketAddr {
-        SocketAddr::new(std::net::IpAddr::V4(replica_ip(index)), CLIENT_PORT)
+    pub(crate) fn address(&self, index: usize) -> SocketAddr {
+        SocketAddr::from((self.ip(index), CLIENT_PORT))
     }
 
-    async fn is_leader(index: usize) -> Result<bool> {
-        let status = Self::status(index).await?;
+    /// Asks the leader to hand over to the member `to`.
+    pub(crate) async fn transfer(&self, leader: usize, to: usize) -> Result<()> {
+        let body = json!({"targetID": self.status(to).await?["header"]["member_id"]}).to_string();
+        let path = "/v3/maintenance/transfer-leadership";
+        let answer = http::post(&self.endpoint(leader), path, &body, TRANSFER_LIMIT).await?;
+        ensure!(answer.status == 200, "etcd refused the transfer: {answer:?}");
+        Ok(())
+    }
+
+    fn ip(&self, index: usize) -> Ipv4Addr {
+        self.hosts.get(index).map_or_else(|| replica_ip(index), Host::ip)
+    }
+
+    async fn is_leader(&self, index: usize) -> Result<bool> {
+        let status = self.status(index).await?;
         let own = status["header"]["member_id"].as_str();
         Ok(own.is_some() && status["leader"].as_str() == own)
     }
 
-    async fn status(index: usize) -> Result<Value> {
-        let to = Self::endpoint(index);
+    async fn status(&self, index: usize) -> Result<Value> {
+        let to = self.endpoint(index);
         let answer = http::post(&to, "/v3/maintenance/status", "{}", ASK_LIMIT).await?;
         Ok(serde_json::from_str(&answer.body)?)
     }

@@ -34,7 +34,7 @@ const STEADY: Duration = Duration::from_secs(600);
 const NUMBERS: usize = 1_000_000;
 
 /// Creates a user, which is one command in the Raft log.
-const USER: Api =
+pub(crate) const USER: Api =
     Api { path: "/api/v1/user", body: |number| format!(r#"{{"name":"user-{number}"}}"#) };
 
 /// Metrics of the delays after faults, and of the slowest writes without a fault.
@@ -48,7 +48,7 @@ pub(crate) async fn leader(bench: &Bench) -> Result<()> {
         let sides = [Side::Current, Side::Baseline, Side::Etcd];
         let kills = async |side| match side == Side::Etcd {
             true => kill_leaders_of_etcd(bench.etcd().await?, n).await,
-            false => kill_leaders(start(bench, side).await?, n).await,
+            false => kill_leaders(start(bench, side).await?, n, AFTER).await,
         };
         bench.compare("leader-kill", n, 1, &sides, kills).await?;
         let freezes = async |side| freeze_leaders(start(bench, side).await?, n).await;
@@ -98,12 +98,17 @@ async fn start(bench: &Bench, side: Side) -> Result<Cluster> {
     bench.cluster(side, 3, Options::PRODUCTION).await
 }
 
-async fn kill_leaders(mut cluster: Cluster, faults: usize) -> Result<Vec<Figure>> {
+/// Kills the leader `faults` times, and writes for the duration `after` each kill.
+pub(crate) async fn kill_leaders(
+    mut cluster: Cluster,
+    faults: usize,
+    after: Duration,
+) -> Result<Vec<Figure>> {
     let mut gaps = Vec::new();
     for fault in 0..faults {
         let leader = cluster.leader().await?;
         let load = Writer::start(local(&cluster, leader + 1)?, USER, fault * NUMBERS, EVERY);
-        let (killed, writes) = around(load, cluster.kill(leader), AFTER).await?;
+        let (killed, writes) = around(load, cluster.kill(leader), after).await?;
         gaps.push(writes.first_after(killed)?);
         cluster.up(leader).await?;
     }
@@ -114,7 +119,7 @@ async fn kill_leaders_of_etcd(mut etcd: Etcd, faults: usize) -> Result<Vec<Figur
     let mut gaps = Vec::new();
     for fault in 0..faults {
         let leader = etcd.leader().await?;
-        let survivor = Etcd::endpoint((leader + 1) % etcd.size());
+        let survivor = etcd.endpoint((leader + 1) % etcd.size());
         let load = Writer::start(survivor, etcd::PUT, fault * NUMBERS, EVERY);
         let (killed, writes) = around(load, etcd.kill(leader), AFTER).await?;
         gaps.push(writes.first_after(killed)?);

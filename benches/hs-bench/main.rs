@@ -22,6 +22,7 @@ mod isolated;
 mod logins;
 mod policy;
 mod profile;
+mod regions;
 mod registrations;
 mod relay;
 mod report;
@@ -78,7 +79,11 @@ async fn measure(context: Context, arguments: Arguments) -> Result<ExitCode> {
     raise_open_files_limit()?;
     netns::skip_time_wait()?;
     let selected = arguments.selected();
+    let part = arguments.part;
     let bench = Bench::new(context, arguments)?;
+    if let Some(measure) = part {
+        return regions::serve_part(&bench, measure).await.map(|()| ExitCode::SUCCESS);
+    }
     let mut failed = Vec::new();
     for rows in selected {
         let name = rows.names.join(", ");

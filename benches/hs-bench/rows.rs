@@ -5,7 +5,7 @@ use futures::future::LocalBoxFuture;
 
 use crate::bench::{Bench, Side, VERSIONS};
 use crate::{
-    api, budget, burst, client, failover, floor, headscale, isolated, logins, policy,
+    api, budget, burst, client, failover, floor, headscale, isolated, logins, policy, regions,
     registrations, relay, scale, small, snapshot, start, storm, tailnets,
 };
 
@@ -46,6 +46,7 @@ const OPTIONAL: &[Rows] = rows! {
     ["transfer"], CURRENT => failover::transfer;
     ["follower"], CURRENT => failover::follower;
     ["steady"], CURRENT => failover::steady;
+    ["regions"], VERSIONS => regions::run;
     ["snapshot"], CURRENT => snapshot::run;
     ["logins"], CURRENT => logins::run;
     ["api"], CURRENT => api::run;

@@ -27,7 +27,13 @@ pub(crate) async fn run(bench: &Bench) -> Result<()> {
     Ok(())
 }
 
-async fn measure(bench: &Bench, side: Side, replicas: usize, n: usize) -> Result<Vec<Figure>> {
+/// Returns the figures of `replicas` replicas with `n` idle nodes.
+pub(crate) async fn measure(
+    bench: &Bench,
+    side: Side,
+    replicas: usize,
+    n: usize,
+) -> Result<Vec<Figure>> {
     let cluster = bench.cluster(side, replicas, OPTIONS).await?;
     let mut tailnet = SmallTailnet::start(&cluster, n, 0).await?;
     let pids = cluster.pids();

@@ -80,6 +80,17 @@ impl Regions {
         network.add_replicas(options.sites)?;
         let cluster =
             Cluster::start_executable(context, &setup.executable, replicas, options).await?;
+        Self::with_cluster(context, network, cluster, &setup).await
+    }
+
+    /// Like [`Self::start_on`], for replicas that already run on the network as `setup` describes.
+    pub async fn with_cluster(
+        context: &Context,
+        network: Network,
+        cluster: Cluster,
+        setup: &Setup,
+    ) -> Result<Self> {
+        let options = setup.options;
         let mut regions = Self {
             auth_key: cluster.create_auth_key("alice").await?,
             cluster,
@@ -90,7 +101,7 @@ impl Regions {
             fronts: Vec::new(),
         };
         for site in 0..=options.sites.iter().copied().fold(C, Site::max) {
-            regions.add_front(site, &setup).await?;
+            regions.add_front(site, setup).await?;
         }
         for balancer in &regions.balancers {
             balancer.wait_checked().await?;

@@ -41,13 +41,13 @@ pub(super) async fn put(bench: &Bench, load: Load) -> Result<Measured> {
         etcd.wait_ready(member).await?;
     }
     for client in 0..load.clients.next_multiple_of(etcd.size()) {
-        connections.push(connect(Etcd::address(client % etcd.size()), &mut tasks).await?);
+        connections.push(connect(etcd.address(client % etcd.size()), &mut tasks).await?);
     }
     let turns = connections.iter().cycle().take(load.writes).enumerate();
     let puts = turns.map(|(number, connection)| put_one(connection.clone(), number));
     let measured = measure(bench, &etcd.pids(), closed_loop(load.clients, puts)).await?;
     for member in 0..etcd.size() {
-        check_count(member, load.writes).await?;
+        check_count(&etcd, member, load.writes).await?;
     }
     Ok(measured)
 }
@@ -86,8 +86,8 @@ async fn put_one(connection: SendRequest<Bytes>, number: usize) -> Result<()> {
     Ok(())
 }
 
-async fn check_count(member: usize, acknowledged: usize) -> Result<()> {
-    let to = Etcd::endpoint(member);
+async fn check_count(etcd: &Etcd, member: usize, acknowledged: usize) -> Result<()> {
+    let to = etcd.endpoint(member);
     let answer = post(&to, "/v3/kv/range", COUNT_ALL, COUNT_LIMIT).await?;
     let answer: Value = serde_json::from_str(&answer.body)?;
     let count: usize =

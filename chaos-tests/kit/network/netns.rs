@@ -76,7 +76,7 @@ pub fn run_inside() -> Result<ExitCode> {
 }
 
 /// Returns a command that runs this executable in a new namespace.
-pub(crate) fn command_inside() -> Result<Command> {
+pub fn command_inside() -> Result<Command> {
     let mut command = unshare();
     command.arg(env::current_exe()?).env(INSIDE, "1");
     Ok(command)

@@ -106,10 +106,15 @@ impl Network {
     /// Starts a network whose first three sites are as far apart as North America, Europe and Asia.
     pub fn continents(context: &Context) -> Result<Self> {
         let network = Self::start(context)?;
-        for (one, other, ms) in [(A, B, 80), (A, C, 150), (B, C, 230)] {
-            network.set_link(one, other, Link::with_round_trip(ms));
-        }
+        network.set_continents();
         Ok(network)
+    }
+
+    /// Gives the first three sites the links of [`Self::continents`].
+    pub fn set_continents(&self) {
+        for (one, other, ms) in [(A, B, 80), (A, C, 150), (B, C, 230)] {
+            self.set_link(one, other, Link::with_round_trip(ms));
+        }
     }
 
     /// Adds the hosts of a cluster with these [`sites`](crate::cluster::Options::sites).
