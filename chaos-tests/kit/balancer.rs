@@ -1,6 +1,6 @@
 //! HAProxy in front of the replicas, with the configuration of `deploy/`.
 
-use std::{fs, path::PathBuf, time::Duration};
+use std::{fs, net::Ipv4Addr, path::PathBuf, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
 use tokio::{
@@ -27,6 +27,7 @@ const PORT_80_LIMIT: Duration = Duration::from_millis(500);
 /// A running HAProxy.
 pub struct Balancer {
     process: Process,
+    ip: Ipv4Addr,
     socket: PathBuf,
     replicas: usize,
 }
@@ -104,7 +105,12 @@ impl Balancer {
         wait::until("haproxy is listening", Duration::from_secs(5), listens)
             .await
             .with_context(|| format!("see {}", log.display()))?;
-        Ok(Self { process, socket, replicas: replicas.len() })
+        Ok(Self { process, ip, socket, replicas: replicas.len() })
+    }
+
+    /// Returns the address at which it listens.
+    pub const fn ip(&self) -> Ipv4Addr {
+        self.ip
     }
 
     /// Returns the control URL for clients.

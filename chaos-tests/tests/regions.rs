@@ -1,5 +1,6 @@
 //! Clusters whose replicas are on different continents.
 
+mod balancers;
 mod leader;
 mod network;
 mod raft;
@@ -10,6 +11,7 @@ pub(crate) fn group() -> Group {
     Group::new("regions")
         .release(leader::release())
         .release(raft::release())
+        .release(balancers::release())
         // The test network itself.
         .ci(network::ci())
         .release(network::release())
