@@ -45,10 +45,15 @@ pub(crate) fn group() -> Group {
         "OFFBOARDING.md revokes what a person and a stolen key leave behind" => offboarding::follow,
         "RECORDING.md leads to a recorded and to a refused session" => recording,
     };
+    let release = scenarios! {
+        LIMIT, &[Server, Tailscale, Haproxy, Pebble, Python, Curl];
+        "REGIONS.md leads to a balancer at each site that prefers its replica" => regions,
+    };
     // The hosts change their copies of /etc and /usr, whose files belong to the real root.
     Group::new("guides")
         .test(test.into_iter().map(Scenario::with_root))
         .ci(ci.into_iter().map(Scenario::with_root))
+        .release(release.into_iter().map(Scenario::with_root))
 }
 
 async fn readme(context: Context) -> Result<()> {
@@ -119,6 +124,37 @@ async fn first_cluster(context: Context) -> Result<()> {
     let verify = "hydrascale backup create backup && hydrascale backup verify backup";
     let backup = reader.hosts.run("r3", verify).await?;
     ensure!(backup.contains("sealed under key"), "{backup}");
+    Ok(())
+}
+
+/// These hosts have no distance between them; the group `regions` tests the balancers across one.
+async fn regions(context: Context) -> Result<()> {
+    let names = ["lb", "lb2", "lb3", "r1", "r2", "r3", "laptop"];
+    let mut hosts = Hosts::start(&context, &names).await?;
+    hosts.point("hs.example.com", hosts::address("lb")?)?;
+    let _authority = start_lets_encrypt(&context, &mut hosts).await?;
+    hosts.run("laptop", START_CLIENT).await?;
+    for guide in ["FIRST-CLUSTER.md", "REGIONS.md"] {
+        let path = format!("deploy/docs/{guide}");
+        let mut reader = Reader::open(&context.in_subdir(guide)?, &path, hosts)?;
+        reader.finish().await?;
+        hosts = reader.hosts;
+    }
+    wait::until_ok("the preferred zone leads", STEP_LIMIT * 2, async || {
+        hosts.run("r1", "hydrascale cluster status | grep '| r2 .*| leader'").await
+    })
+    .await?;
+    expect_online(&hosts, "r3").await?;
+    for (balancer, replica) in [("lb", 1), ("lb2", 2), ("lb3", 3)] {
+        let ask_ten_times = format!(
+            "for _ in $(seq 10); do
+                curl -sS --connect-to ::{balancer}: \
+                    'https://hs.example.com/health/doctor?from=0.0.0.0:0&to=0.0.0.0' |
+                    grep '^{{\"replica\":{replica},'
+            done"
+        );
+        hosts.run("laptop", &ask_ten_times).await?;
+    }
     Ok(())
 }
 

@@ -17,11 +17,13 @@ use tokio::process::Command;
 pub(super) const STEP_LIMIT: Duration = Duration::from_secs(60);
 /// Address of the scenario's own namespace, which stands for the internet.
 pub(super) const GATEWAY: &str = "10.0.0.1";
-const ADDRESSES: [(&str, &str); 6] = [
+const ADDRESSES: [(&str, &str); 8] = [
     ("lb", "10.0.0.10"),
     ("r1", "10.0.0.11"),
     ("r2", "10.0.0.12"),
     ("r3", "10.0.0.13"),
+    ("lb2", "10.0.0.14"),
+    ("lb3", "10.0.0.15"),
     ("laptop", "10.0.0.20"),
     ("other", "10.0.0.21"),
 ];
@@ -41,7 +43,7 @@ pub(super) struct Hosts {
     /// Processes that keep the namespaces of the hosts.
     holders: BTreeMap<String, Process>,
     /// Addresses of names, for all hosts.
-    records: BTreeMap<String, &'static str>,
+    records: BTreeMap<String, Vec<&'static str>>,
     /// Directory that all hosts have as `/opt/shared`.
     shared: PathBuf,
 }
@@ -52,7 +54,7 @@ impl Hosts {
         netns::ip(&format!("addr add {GATEWAY}/24 dev hub"))?;
         let mut hosts = Self {
             holders: BTreeMap::new(),
-            records: BTreeMap::from([("localhost".to_owned(), "127.0.0.1")]),
+            records: BTreeMap::from([("localhost".to_owned(), vec!["127.0.0.1"])]),
             shared: context.in_subdir("shared")?.scratch().to_owned(),
         };
         for name in names {
@@ -66,8 +68,16 @@ impl Hosts {
 
     /// Makes `name` resolve to `address`, on all hosts and in the scenario.
     pub(super) fn point(&mut self, name: &str, address: &'static str) -> Result<()> {
-        self.records.insert(name.to_owned(), address);
-        let lines = self.records.iter().map(|(name, ip)| format!("{ip} {name}\n"));
+        self.point_to_all(name, vec![address])
+    }
+
+    /// Like [`Self::point`], with several addresses in this order.
+    pub(super) fn point_to_all(&mut self, name: &str, addresses: Vec<&'static str>) -> Result<()> {
+        self.records.insert(name.to_owned(), addresses);
+        let lines = self
+            .records
+            .iter()
+            .flat_map(|(name, ips)| ips.iter().map(move |ip| format!("{ip} {name}\n")));
         Ok(fs::write("/etc/hosts", lines.collect::<String>())?)
     }
 

@@ -84,7 +84,10 @@ impl Reader {
         match step {
             Step::Section(_) => {}
             Step::Skip(what) => self.context.measured("NOT RUN", what),
-            Step::Point(name, host) => self.hosts.point(&name, hosts::address(&host)?)?,
+            Step::Point(name, targets) => {
+                let addresses = targets.iter().map(|host| hosts::address(host));
+                self.hosts.point_to_all(&name, addresses.collect::<Result<_>>()?)?;
+            }
             Step::Write(file) => {
                 for host in &file.hosts {
                     let written = self.write(&file, host);

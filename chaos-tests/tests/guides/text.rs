@@ -11,8 +11,8 @@ pub(super) enum Step {
     /// Commands that run on each of these hosts, or on the previous hosts if there are none.
     Run(Vec<String>, Vec<Line>),
     Write(File),
-    /// Change of a DNS record: a name, and the host to which it points.
-    Point(String, String),
+    /// Change of a DNS record: a name, and the hosts to which it points.
+    Point(String, Vec<String>),
     /// Block that cannot run here, with the reason.
     Skip(String),
 }
@@ -53,7 +53,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<Step>> {
             skip = Some(reason);
         } else if let Some(words) = comment(line, "test: ") {
             steps.push(match words.split(' ').collect::<Vec<_>>()[..] {
-                ["point", name, "to", host] => Step::Point(name.to_owned(), host.to_owned()),
+                ["point", name, "to", names] => Step::Point(name.to_owned(), hosts(names)),
                 ["on", host] => Step::Run(vec![host.to_owned()], Vec::new()),
                 _ => bail!("unknown instruction for the test: {line}"),
             });
