@@ -49,7 +49,7 @@ fn rows_max(state: &State, table: &str) -> usize {
         "tailnet" | "acme" | "derp_sources" | "extra_records" | "overrides" | "pending_lock"
         | "token_keys" => 1,
         "map_streams" | "node_locks" | "node_marks" | "routers" => state.node_count(),
-        "service_reports" | "service_regions" => state.node_count(),
+        "ephemeral_timers" | "service_reports" | "service_regions" => state.node_count(),
         "services" => 1000,
         // A subnet has this row only if it has two routers.
         "primaries" => state.nodes().map(|node| node.approved_routes.len()).sum::<usize>() / 2,
@@ -151,10 +151,6 @@ pub(crate) fn check_deadlines(state: &State, now: Timestamp, found: &mut Vec<Vio
     }
     for closed_at in state.map_streams().filter_map(|stream| stream.closed_at) {
         check("a map stream", closed_at.saturating_add(settings.stream_grace));
-    }
-    for node in state.nodes().filter(|node| node.ephemeral && !state.is_online(node.id)) {
-        let since = node.last_seen.unwrap_or(node.created_at).max(node.created_at);
-        check("an ephemeral node", since.saturating_add(settings.ephemeral_inactivity));
     }
 }
 

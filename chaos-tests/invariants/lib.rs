@@ -13,6 +13,7 @@ mod bounds;
 mod change;
 mod creators;
 mod credentials;
+mod ephemeral;
 mod events;
 mod history;
 mod ids;

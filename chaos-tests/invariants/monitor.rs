@@ -7,6 +7,7 @@ use hydrascale_types::Timestamp;
 use crate::Invariant::Atomic;
 use crate::absence::Absences;
 use crate::credentials::Credentials;
+use crate::ephemeral::EphemeralNodes;
 use crate::ids::Ids;
 use crate::violation::require;
 use crate::{
@@ -35,6 +36,7 @@ pub struct Monitor {
     credentials: Credentials,
     ids: Ids,
     absences: Absences,
+    ephemeral: EphemeralNodes,
     /// Time after the previous command.
     now: Option<Timestamp>,
 }
@@ -69,6 +71,7 @@ impl Monitor {
             history::check(operation, &mut found);
             settings::check(operation, &mut found);
             self.absences.observe(operation, &mut found);
+            self.ephemeral.observe(operation, step.ctx.level, &mut found);
             // Most commands find no deadline due.
             if position > 0 || !deadlines.writes.is_empty() {
                 self.credentials.observe(operation, step.ctx.index, &mut found);

@@ -19,6 +19,8 @@ pub(super) enum Deadline {
     MapStream(NodeId),
     /// The clients of the node have stopped taking turns: it is no longer duplicated.
     Duplicate(NodeId),
+    /// The last replica of the ephemeral node is down or back: its timer pauses or resumes.
+    EphemeralPause(NodeId),
     /// The ephemeral node was offline for too long: it is deleted.
     Ephemeral(NodeId),
     /// An attribute of the node expires.
@@ -78,6 +80,7 @@ impl Deadlines {
             | Deadline::MapStream(_)
             | Deadline::Duplicate(_)
             | Deadline::ExpiryWarning(_)
+            | Deadline::EphemeralPause(_)
             | Deadline::Ephemeral(_)
             | Deadline::Attribute(_)
             | Deadline::SignIn(_)

@@ -7,6 +7,7 @@ mod apply;
 pub(crate) mod attributes;
 mod authorization;
 pub(crate) mod duplicates;
+mod ephemeral;
 pub(crate) mod hostinfo;
 pub(crate) mod label_numbers;
 mod labels;

@@ -81,6 +81,8 @@ tables! {
         marks key_in(pending_logins), index index_pending_login;
     0x70 map_streams: MapStream, key NodeId = |row| row.node_id, in InlineMap,
         marks by(mark_map_stream), index index_map_stream, check validate_map_stream;
+    0x71 ephemeral_timers: v1::EphemeralTimerRow, key NodeId = |row| NodeId(row.node_id),
+        in InlineMap, marks nothing, index index_ephemeral_timer, check validate_ephemeral_timer;
     0x80 policies: PolicyVersion, key u64 = |row| row.version, in Map, marks flag_on_put(policy);
     0x90 ssh_checks: SshCheck, key String = |row| row.auth_id.clone(), in Map,
         marks key_in(ssh_checks), index index_ssh_check;

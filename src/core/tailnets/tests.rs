@@ -2,7 +2,7 @@ use hydrascale_proto::state::v1::command::Op;
 mod releases;
 
 use hydrascale_proto::state::v1::{self, Command, Quota, QuotaValue, outcome};
-use hydrascale_state::testing::{Tailnet, op};
+use hydrascale_state::testing::{Tailnet, login, op};
 use hydrascale_state::{ApplyContext, Locator};
 use hydrascale_types::{TailnetId, Timestamp};
 
@@ -16,6 +16,7 @@ const DAY_MS: i64 = 86_400_000;
 struct Cluster {
     tailnets: Tailnets,
     now: Timestamp,
+    level: u32,
 }
 
 impl Cluster {
@@ -23,7 +24,7 @@ impl Cluster {
         let first = Tailnet::builder().user("ann").nodes(1).build();
         let tailnets = first.state.into();
         let now = first.now;
-        let mut cluster = Self { tailnets, now };
+        let mut cluster = Self { tailnets, now, level: 1 };
         cluster.ok(FIRST, create("acme", "acme.example.com"));
         cluster
     }
@@ -31,7 +32,7 @@ impl Cluster {
     /// Returns the ID of the outcome, or the reason and the text of the refusal.
     #[expect(clippy::unwrap_in_result, reason = "the error is a refusal")]
     fn apply(&mut self, id: TailnetId, op: impl Into<Op>) -> Result<u64, String> {
-        let ctx = ApplyContext { index: 100, now: self.now, level: 1 };
+        let ctx = ApplyContext { index: 100, now: self.now, level: self.level };
         let op = Some(op.into());
         let applied = self.tailnets.apply(&ctx, id, &Command { op }).unwrap();
         assert!(Tailnets::load(self.tailnets.rows()).unwrap() == self.tailnets);
@@ -59,7 +60,7 @@ impl Cluster {
     /// Logs a device in to `acme` as its first user.
     fn log_in(&mut self, device: u8) -> Result<u64, String> {
         let auth_id = format!("hskey-authreq-{device:024x}");
-        self.apply(ACME, hydrascale_state::testing::login(&auth_id, device, device + 100))?;
+        self.apply(ACME, login(&auth_id, device, device + 100))?;
         let user_id = ACME.object_ids().start + 1;
         self.apply(ACME, v1::ApproveLogin { auth_id, user_id, ..Default::default() })
     }
@@ -270,4 +271,22 @@ fn a_tailnet_without_nodes_has_no_deadline_and_no_work() {
     let cluster = Cluster::new();
     assert_eq!(cluster.tailnets.due(Timestamp::from_unix_ms(i64::MAX)).count(), 0);
     assert_eq!(cluster.tailnets.with_background_work().count(), 0);
+}
+
+#[test]
+fn ephemeral_nodes_of_an_additional_tailnet_outlast_the_outage_of_their_replica() {
+    let mut cluster = Cluster { level: hydrascale_machine::LEVEL_0_2, ..Cluster::new() };
+    cluster.ok(FIRST, op::replica_up(7, 1));
+    let user_id = cluster.ok(ACME, op::create_user("bob"));
+    let auth_id = format!("hskey-authreq-{:024}", 1);
+    cluster.ok(ACME, v1::StartLogin { ephemeral: true, ..login(&auth_id, 9, 9) });
+    let node = cluster.ok(ACME, v1::ApproveLogin { auth_id, user_id, ..Default::default() });
+    cluster.ok(ACME, op::open_stream(node, 7, 1));
+    for (event, nodes) in [(op::replica_down(7, 1), 1), (op::replica_up(7, 1), 0)] {
+        cluster.ok(FIRST, event);
+        assert_eq!(cluster.authorized_nodes(), 1);
+        cluster.now = Timestamp::from_unix_ms(cluster.now.unix_ms() + DAY_MS / 4);
+        cluster.ok(ACME, op::tick());
+        assert_eq!(cluster.authorized_nodes(), nodes);
+    }
 }

@@ -248,6 +248,7 @@ impl<'a> Txn<'a> {
         self.delete_ssh_logins_from(id);
         self.delete_ssh_checks(|check| check.dst == id);
         self.delete_marks(id);
+        self.delete_ephemeral_timer(id);
         self.delete_service_node(id);
         if self.state.lock.nodes.contains_key(&id) {
             self.delete::<NodeLock>(id);

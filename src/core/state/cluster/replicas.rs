@@ -152,6 +152,7 @@ impl State {
         for node in nodes {
             self.refresh_map_stream_deadline(node);
         }
+        self.refresh_ephemeral_timers();
     }
 
     pub(crate) fn validate_replica(&self, replica: &Replica) -> Result<(), RowError> {

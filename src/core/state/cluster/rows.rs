@@ -78,6 +78,7 @@ impl State {
             for id in streams {
                 self.refresh_map_stream_deadline(id);
             }
+            self.refresh_ephemeral_timers();
         }
     }
 }

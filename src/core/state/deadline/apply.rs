@@ -25,6 +25,7 @@ impl Txn<'_> {
                 Deadline::Login(auth_id) => self.delete::<PendingLogin>(auth_id),
                 Deadline::MapStream(id) => self.go_offline(id),
                 Deadline::Duplicate(id) => self.end_duplicate(id),
+                Deadline::EphemeralPause(id) => self.toggle_ephemeral_timer(id),
                 Deadline::Ephemeral(id) => self.delete_inactive(id),
                 Deadline::Attribute(id) => self.expire_attributes(id),
                 Deadline::ExpiryWarning(id) => self.warn_of_expiry(id),
@@ -46,6 +47,9 @@ impl Txn<'_> {
         if let Some(node) = self.state.node(id).cloned() {
             let last_seen = node.last_seen.max(ended);
             self.put_node(Node { last_seen, ..(*node).clone() });
+        }
+        if let Some(stream) = stream {
+            self.start_ephemeral_timer(&stream);
         }
     }
 

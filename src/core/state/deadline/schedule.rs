@@ -4,7 +4,7 @@ use hydrascale_types::{NodeId, Timestamp};
 
 use super::Deadline;
 use crate::tables::query::SSH_APPROVAL_LIFE;
-use crate::{MapStream, Node, PendingLogin, Replica, SshLogin, State};
+use crate::{MapStream, PendingLogin, Replica, SshLogin, State};
 
 impl State {
     /// Returns the time at which a map stream ended and the time at which its node goes offline;
@@ -84,14 +84,6 @@ impl State {
         for auth_id in checks {
             self.refresh_ssh_check_deadline(&auth_id);
         }
-    }
-
-    fn ephemeral_end(&self, node: &Node) -> Option<Timestamp> {
-        if !node.ephemeral || self.map_streams.contains_key(&node.id) {
-            return None;
-        }
-        let inactivity = self.settings()?.ephemeral_inactivity;
-        Some(node.last_contact().saturating_add(inactivity))
     }
 
     fn login_end(&self, login: &PendingLogin) -> Option<Timestamp> {

@@ -94,6 +94,11 @@ pub fn open_stream(node_id: u64, replica_id: u64, incarnation: u64) -> Op {
     Op::OpenMapStream(v1::OpenMapStream { node_id, replica_id, incarnation, ..Default::default() })
 }
 
+/// Announces a replica without a relay.
+pub fn replica_up(replica_id: u64, incarnation: u64) -> Op {
+    Op::ReplicaUp(v1::ReplicaUp { replica_id, incarnation, ..Default::default() })
+}
+
 /// Declares a replica dead.
 pub fn replica_down(replica_id: u64, incarnation: u64) -> Op {
     Op::ReplicaDown(v1::ReplicaDown { replica_id, incarnation, ..Default::default() })

@@ -41,6 +41,7 @@ impl Txn<'_> {
             closed_at: None,
             processes: processes.after(op.process, replaces_open, self.now()),
         });
+        self.delete_ephemeral_timer(node_id);
         Ok(Done { id: node_id.0, stream_no: Some(no.into()) })
     }
 
