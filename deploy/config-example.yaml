@@ -349,6 +349,10 @@ cluster:
   # it.
   # auto_upgrade: true
 
+  # Time for which this replica still serves netmaps to connecting clients after it has lost its
+  # quorum, from 10s to 720h. Revocations do not reach these clients; see AVAILABILITY.md.
+  # serve_without_quorum: 15m
+
   # true: clients reconnect to the public addresses of the replicas (`derp` below) instead of the
   # host of server_url. Only for a cluster without a load balancer: nothing else moves clients away
   # from a frozen replica. The replicas must terminate TLS on the port of server_url.

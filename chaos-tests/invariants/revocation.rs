@@ -13,7 +13,7 @@ const KEY_BOUND: Duration = Duration::from_secs(1);
 /// Additional time for which a replica without a leader accepts keys for stale reads
 /// (`deploy/docs/LOGINS.md`).
 const STALE_READS: Duration = Duration::from_secs(10);
-/// Time for which a replica without a leader starts map streams (`STALE_SERVICE_MAX` in `maps`).
+/// Time for which a replica without a leader starts map streams (`cluster.serve_without_quorum`).
 const STALE_MAPS: Duration = Duration::from_secs(15 * 60);
 
 /// Kind of a credential, which determines the bound.

@@ -62,10 +62,12 @@ impl Freshness {
 
 impl Cluster {
     /// Returns the time for which [`Self::state`] may have missed changes. It has a meaning only
-    /// if [`Self::has_caught_up`].
+    /// if [`Self::knows_state_age`].
     pub fn state_age(&self) -> Duration {
         let leaderless = self.inner.consensus.time_without_leader();
-        leaderless.max(self.inner.replica.freshness.age().unwrap_or_default())
+        let replica = &self.inner.replica;
+        let resumed = || replica.stale_service.resumed_age().filter(|_| !self.has_caught_up());
+        leaderless.max(replica.freshness.age().or_else(resumed).unwrap_or_default())
     }
 
     /// Succeeds if [`Self::state`] contains all changes that are older than half a second, or if this

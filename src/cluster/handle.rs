@@ -27,6 +27,7 @@ use super::metrics::ClusterMetrics;
 use super::policy::PolicyReader;
 use super::proposals::Proposals;
 use super::soft::SoftState;
+use super::stale_service::StaleService;
 use super::view::{Applied, View};
 use crate::audit::queue::AuditQueues;
 use crate::lifecycle::catch_up::CaughtUp;
@@ -67,6 +68,7 @@ pub(super) struct ThisReplica {
     metrics: ClusterMetrics,
     pub(super) freshness: Freshness,
     caught_up: CaughtUp,
+    pub(super) stale_service: Arc<StaleService>,
     pub(super) hash_queue: HashQueue,
     pub(super) history: Arc<History>,
     pub(super) has_acme_settings: AtomicBool,
@@ -86,7 +88,11 @@ impl ThisReplica {
             scope: Scope::Own,
             refuses_requests: false,
         });
-        yields.or_else(|| consensus.outage())
+        let mut outage = yields.or_else(|| consensus.outage())?;
+        if outage.refuses_requests {
+            outage.duration = self.stale_service.resumed_age().unwrap_or(outage.duration);
+        }
+        Some(outage)
     }
 }
 
@@ -117,6 +123,7 @@ impl Cluster {
             metrics: ClusterMetrics::default(),
             caught_up: CaughtUp::spawn(Arc::clone(&consensus), &mut tasks),
             freshness: Freshness::spawn(Arc::clone(&consensus), &mut tasks),
+            stale_service: Arc::new(StaleService::new()),
             hash_queue: HashQueue::default(),
             history: Arc::new(History::new()),
             has_acme_settings: AtomicBool::new(false),
@@ -206,13 +213,14 @@ impl Cluster {
     /// Returns the cluster time, by which every expiry is judged. A wrong clock of this host does
     /// not change it.
     pub fn now(&self) -> Timestamp {
-        self.inner.consensus.now()
+        self.inner.replica.stale_service.correct(self.inner.consensus.now())
     }
 
     /// Returns a function that reads [`Self::now`].
     pub fn clock(&self) -> impl Fn() -> Timestamp + Send + Sync + use<> {
         let consensus = Arc::clone(&self.inner.consensus);
-        move || consensus.now()
+        let stale_service = Arc::clone(&self.inner.replica.stale_service);
+        move || stale_service.correct(consensus.now())
     }
 
     /// Returns the time of the clocks of an agreeing majority, or else of this replica's clock.

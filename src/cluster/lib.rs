@@ -32,6 +32,7 @@ mod route_approval;
 pub mod secrets;
 mod settings;
 mod soft;
+mod stale_service;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 mod view;

@@ -53,7 +53,7 @@ pub use self::sections::audit::{AuditConfig, AuditRetention, SyslogAddress};
 pub use self::sections::backup::BackupConfig;
 pub use self::sections::bootstrap::BootstrapConfig;
 pub use self::sections::client::{ApiSecret, ClientConfig, OutputForm};
-pub use self::sections::cluster::ClusterConfig;
+pub use self::sections::cluster::{ClusterConfig, SERVE_WITHOUT_QUORUM};
 pub use self::sections::data_dir::DirContent;
 pub use self::sections::debug_access::DebugAccess;
 pub use self::sections::derp::{DerpConfig, PublicAddress, RelayCertificate, RelayPortKind};

@@ -25,6 +25,7 @@ const RELOADABLE: &[&str] = &[
     "cluster.sealing_key_credential",
     "cluster.sealing_key_env",
     "cluster.sealing_key_file",
+    "cluster.serve_without_quorum",
     "console",
     "derp.auto_update_enabled",
     "derp.paths",

@@ -103,6 +103,14 @@ fn defaults_are_those_of_headscale_and_of_the_design() {
 }
 
 #[test]
+fn the_period_without_a_quorum_has_a_default_and_limits() {
+    let text = |value| format!("{MINIMAL}cluster: {{serve_without_quorum: {value}}}");
+    assert_eq!(check(MINIMAL).unwrap().cluster.serve_without_quorum.as_secs(), 900);
+    assert_eq!(check(&text("2h")).unwrap().cluster.serve_without_quorum.as_secs(), 7200);
+    assert!(errors(&text("1s")).contains("between 10s and 720h"));
+}
+
+#[test]
 fn environment_beats_file_and_ours_beats_headscales() {
     let config = check_with(
         &[

@@ -12,8 +12,6 @@ use std::time::Duration;
 
 use hydrascale_state::MAX_HOSTINFO_BYTES;
 
-pub use hydrascale_maps::map_stream::STALE_SERVICE_MAX;
-
 /// Maximum size of the read buffer of an HTTP/1.1 connection, in bytes; hyper's default is 400 KiB.
 pub const BUFFER_BYTES_MAX: usize = 64 * 1024;
 /// Maximum number of unsent bytes in the kernel, per connection: a client that reads nothing would

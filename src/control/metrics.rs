@@ -66,7 +66,7 @@ pub enum Limit {
     Overload,
     /// `BARRIER_TIMEOUT`
     Barrier,
-    /// `STALE_SERVICE_MAX`
+    /// `cluster.serve_without_quorum`
     StaleService,
     /// Map requests with a newer Tailnet Lock than this replica has
     StaleLock,

@@ -31,8 +31,7 @@ use tracing::Span;
 use super::context::{Control, ControlLease};
 use super::limits::{
     ANONYMOUS_BODY_BYTES_MAX, ANONYMOUS_LARGE_BODY_BYTES, BODIES_PER_SESSION_MAX, BODY_BYTES_MAX,
-    BODY_TIMEOUT, LARGE_BODIES_MAX, LARGE_BODY_BYTES, LOGIN_RECHECK, STALE_SERVICE_MAX,
-    UNKNOWN_NODE_GRACE,
+    BODY_TIMEOUT, LARGE_BODIES_MAX, LARGE_BODY_BYTES, LOGIN_RECHECK, UNKNOWN_NODE_GRACE,
 };
 use super::metrics::Limit;
 use super::reply::{Reply, shortened};
@@ -205,9 +204,9 @@ impl Session {
         let cluster = self.control.cluster();
         let reason = if cluster.halted().is_some() {
             "the state of this replica differs from the state of the cluster that serves this URL"
-        } else if !cluster.has_caught_up() {
+        } else if !cluster.knows_state_age() {
             "this replica has not caught up with the cluster since it started or resumed"
-        } else if cluster.state_age() > STALE_SERVICE_MAX {
+        } else if cluster.is_too_stale() {
             // The session stays, because it may carry an open map stream.
             self.control.metrics().limit_hit(Limit::StaleService);
             let reason = "this replica has been cut off from the cluster for too long";

@@ -53,7 +53,7 @@ pub use self::metrics::{Bound, MapMetrics, StreamEnd};
 use self::one_shots::OneShots;
 use self::recorder::Recorder;
 use self::registry::Registry;
-pub use self::service_state::{STALE_SERVICE_MAX, ServiceState};
+pub use self::service_state::ServiceState;
 pub use self::stream::{MapKind, StreamRequest};
 use crate::c2n::C2n;
 use hydrascale_cluster::Cluster;

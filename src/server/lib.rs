@@ -14,6 +14,7 @@ mod error;
 mod extra_records;
 mod listeners;
 mod metrics;
+mod outage_record;
 mod policy_file;
 mod reachability;
 mod relay;

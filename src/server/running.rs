@@ -12,7 +12,7 @@ use hydrascale_relay::derp::RelayServer;
 use hydrascale_relay::stun::StunServer;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::acme::Acme;
 use super::boot::BootError;
@@ -23,7 +23,7 @@ use super::listeners::Listeners;
 use super::metrics::{MetricsSources, metrics_router};
 use super::policy_file::{self, PolicyFile, PolicyFileError};
 use super::reload::Reloader;
-use super::{backups, conflicts, extra_records, relay, sealing};
+use super::{backups, conflicts, extra_records, outage_record, relay, sealing};
 use crate::listeners::acceptors::Acceptors;
 use crate::listeners::tls::{self, ClientTls};
 use crate::listeners::{capacity, http};
@@ -66,6 +66,7 @@ pub(super) struct RunningReplica {
     stun: StunServer,
     clients: ClientServices,
     tasks: Tasks,
+    outage_recorder: DropGuard,
     announcement_refused: oneshot::Receiver<AnnouncementRefused>,
     policy_refused: oneshot::Receiver<PolicyFileError>,
     unseal_failed: oneshot::Receiver<UnsealError>,
@@ -95,9 +96,10 @@ impl RunningReplica {
         reloader.apply(move |config| {
             raft.prefer_leader_zone(config.cluster.preferred_leader_zone.clone())
         });
+        let mut tasks = JoinSet::new();
+        let outage_recorder = outage_record::start(&mut reloader, &replica, &cluster, &mut tasks);
         // Relay and STUN start before the replica has caught up: clients without a direct path need
         // them most.
-        let mut tasks = JoinSet::new();
         let names = bootstrap_dns::spawn(config.server_url.host(), &cluster, &mut tasks);
         let acceptors = Acceptors::new(&mut reloader, capacity::connection_limits());
         let acceptor = acceptors.relay.clone();
@@ -178,6 +180,7 @@ impl RunningReplica {
             stun,
             clients,
             tasks,
+            outage_recorder,
             announcement_refused,
             policy_refused,
             unseal_failed,
@@ -239,6 +242,7 @@ impl RunningReplica {
             tracing::warn!("some clients did not disconnect in time");
         }
         self.relay.shutdown(RELAY_SHUTDOWN_TIMEOUT).await;
+        drop(self.outage_recorder);
         self.replica.shutdown().await;
         self.stun.shutdown().await;
         tracing::info!("replica stopped");

@@ -20,7 +20,7 @@ use crate::frozen::observe::{lacks_peer, reach_each_other, reaches, time_until, 
 const LAST: usize = 2;
 /// Time for which a user that was cut off must stay so after the clients have reached the replica.
 const WATCH: Duration = Duration::from_secs(10);
-/// Time without a quorum that is longer than `STALE_SERVICE_MAX` of the server.
+/// Time without a quorum that is longer than the default of `cluster.serve_without_quorum`.
 const LONG_OUTAGE: Duration = Duration::from_secs(16 * 60);
 /// Interval between measurements of the relays. A client keeps its home for 8 s after a frame.
 const MEASURE_EVERY: Duration = Duration::from_secs(10);

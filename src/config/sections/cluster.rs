@@ -35,6 +35,11 @@ const LOG_ENTRIES_MAX: u64 = 10_000_000;
 const REJOIN_SECRET: &str = "cluster.rejoin_secret_file";
 /// Default of `spare_after`: longer than a reboot.
 const SPARE_AFTER: Duration = Duration::from_secs(600);
+/// Default of `cluster.serve_without_quorum`.
+pub const SERVE_WITHOUT_QUORUM: Duration = Duration::from_mins(15);
+/// Limits of `serve_without_quorum`. A shorter period could end during an election.
+const PERIODS_WITHOUT_QUORUM: RangeInclusive<Duration> =
+    Duration::from_secs(10)..=Duration::from_hours(720);
 /// Limits of `spare_after` and `verify_interval`.
 const PAUSES: RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_secs(30 * 24 * 3600);
@@ -95,6 +100,9 @@ pub struct ClusterConfig {
     /// True if clients are told to dial the replicas' public addresses instead of the host of
     /// `server_url` (`dial_plan`). They then bypass a load balancer.
     pub dial_plan: bool,
+    /// Time for which this replica starts map streams after it has lost its quorum
+    /// (`serve_without_quorum`), default 15 minutes.
+    pub serve_without_quorum: Duration,
     /// True if there is a `cluster:` block. Without one, an empty data directory becomes a new
     /// single-replica cluster, as users of headscale expect; with one, it must be initialized or
     /// joined.
@@ -154,6 +162,7 @@ impl ClusterConfig {
                 .unwrap_or(FEATURE_LEVELS.max),
             auto_upgrade: reader.bool("cluster.auto_upgrade").unwrap_or(true),
             dial_plan: reader.bool("cluster.dial_plan").unwrap_or(false),
+            serve_without_quorum: read_serve_without_quorum(reader),
             explicit,
             standalone,
             sync_append: reader.bool("cluster.raft.sync_append").unwrap_or(false),
@@ -168,6 +177,15 @@ impl ClusterConfig {
                 .unwrap_or(LOG_ENTRIES),
         }
     }
+}
+
+fn read_serve_without_quorum(reader: &mut Reader<'_>) -> Duration {
+    let key = "cluster.serve_without_quorum";
+    let period = reader.duration(key).unwrap_or(SERVE_WITHOUT_QUORUM);
+    if !PERIODS_WITHOUT_QUORUM.contains(&period) {
+        reader.fail_key(key, "must be between 10s and 720h");
+    }
+    period
 }
 
 fn read_pause(reader: &mut Reader<'_>, key: &str) -> Option<Duration> {

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use super::caller::{current_state, not_stored};
 use super::signing_key::{self, ALGORITHM};
 use crate::context::Control;
-use crate::limits::{BARRIER_TIMEOUT, STALE_SERVICE_MAX};
+use crate::limits::BARRIER_TIMEOUT;
 use crate::reply::Reply;
 
 /// Path of the discovery document.
@@ -55,7 +55,7 @@ pub(crate) async fn keys(
     };
     let keys = published(&control);
     match ready {
-        Err(reply) if keys.is_empty() || control.cluster().state_age() > STALE_SERVICE_MAX => {
+        Err(reply) if keys.is_empty() || control.cluster().is_too_stale() => {
             let reason = reply.refusal().unwrap_or_default();
             Err((reply.status(), reason.to_owned()))
         }

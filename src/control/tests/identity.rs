@@ -10,7 +10,7 @@ use jsonwebtoken::jwk::JwkSet;
 use jsonwebtoken::{Algorithm, DecodingKey, Validation};
 use serde_json::{Value, json};
 
-use super::super::limits::{IDENTITY_REQUESTS_BURST, STALE_SERVICE_MAX};
+use super::super::limits::IDENTITY_REQUESTS_BURST;
 use super::super::testing::{SERVER_URL, TestClient, TestServer, TestSession};
 
 #[tokio::test]
@@ -54,7 +54,7 @@ async fn a_replica_that_is_cut_off_does_not_publish_its_keys_forever() {
     server.log.set_available(false);
     assert_eq!(ask_token(&session, "cloud").await.0, 503);
     assert!(verify(&server, &issued).await.is_some());
-    server.log.advance(STALE_SERVICE_MAX + Duration::from_secs(1));
+    server.log.advance(hydrascale_config::SERVE_WITHOUT_QUORUM + Duration::from_secs(1));
     assert_eq!(server.get("/.well-known/jwks.json").await.0, 503);
 }
 

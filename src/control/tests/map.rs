@@ -230,7 +230,7 @@ async fn a_replica_without_a_leader_serves_known_nodes_with_a_warning_but_not_fo
     let stranger = TestClient { node_key: TestClient::node_key(7), ..client.clone() };
     let (status, _) = session.post("/machine/map", &stranger.map_request(json!({}))).await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
-    server.log.advance(limits::STALE_SERVICE_MAX + Duration::from_secs(1));
+    server.log.advance(hydrascale_config::SERVE_WITHOUT_QUORUM + Duration::from_secs(1));
     let (status, _) = session.post("/machine/map", &client.map_request(json!({}))).await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
 }
@@ -243,7 +243,7 @@ async fn without_a_leader_peers_learn_a_new_home_relay_and_nothing_else() {
     let mut frames = viewer_session.map(&viewer.map_request(json!({}))).await;
     frames.next().await.unwrap();
     server.log.set_available(false);
-    let too_long = limits::STALE_SERVICE_MAX + Duration::from_secs(1);
+    let too_long = hydrascale_config::SERVE_WITHOUT_QUORUM + Duration::from_secs(1);
     server.log.advance(too_long);
     let hostinfo = json!({ "Hostname": "renamed", "NetInfo": { "PreferredDERP": 907 } });
     let moved = report(&mover, json!({ "Hostinfo": hostinfo }));
@@ -267,6 +267,24 @@ async fn a_replica_that_has_not_caught_up_since_its_start_serves_no_netmap() {
     let (status, reason) = session.post("/machine/map", &request).await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     assert!(reason.contains("has not caught up"), "{reason}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restarted_replica_serves_for_the_rest_of_its_period() {
+    let (server, client, _) = registered().await;
+    let restarted = server.sibling_without_leader();
+    server.log.advance(Duration::from_secs(5));
+    let cluster = restarted.control.cluster();
+    let later = cluster.now().saturating_add(Duration::from_mins(59));
+    cluster.stale_service_period().set(Duration::from_hours(1));
+    cluster.resume_outage(Duration::from_mins(59), later);
+    assert_eq!(cluster.clock()(), later);
+    let request = client.map_request(json!({}));
+    let first = client.dial(&restarted).await.map(&request).await.next().await.unwrap();
+    assert!(first.to_string().contains("degraded"), "{first}");
+    tokio::time::advance(Duration::from_secs(61)).await;
+    let (_, reason) = client.dial(&restarted).await.post("/machine/map", &request).await;
+    assert!(reason.contains("for too long"), "{reason}");
 }
 
 #[tokio::test(start_paused = true)]

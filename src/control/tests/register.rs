@@ -6,7 +6,6 @@ use axum::http::{Method, StatusCode, header};
 use hydrascale_proto::state::v1 as pb;
 use serde_json::{Value, json};
 
-use super::super::limits;
 use super::super::testing::{TestClient, TestServer, within};
 
 /// Expiry that Go's clients send to log out, in their own time zone.
@@ -188,7 +187,7 @@ async fn a_replica_without_a_leader_serves_known_nodes_and_tells_others_to_come_
         let (status, _) = session.post("/machine/register", &stranger.register_request(edit)).await;
         assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     }
-    server.log.advance(limits::STALE_SERVICE_MAX + Duration::from_secs(1));
+    server.log.advance(hydrascale_config::SERVE_WITHOUT_QUORUM + Duration::from_secs(1));
     let session = known.dial(&server).await;
     let (status, _) = session.post("/machine/register", &known.register_request(json!({}))).await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);

@@ -189,7 +189,7 @@ async fn without_a_leader_who_was_approved_gets_in_and_others_come_back() {
     let unknown = "/machine/ssh/action/9/to/2?local_user=deploy";
     let (status, _) = session.exchange(Method::GET, unknown, "").await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
-    server.log.advance(limits::STALE_SERVICE_MAX + Duration::from_secs(1));
+    server.log.advance(hydrascale_config::SERVE_WITHOUT_QUORUM + Duration::from_secs(1));
     let (status, _) = session.exchange(Method::GET, ASK, "").await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
 }

@@ -11,9 +11,6 @@ const HAND_OFF_AFTER: Duration = Duration::from_secs(30);
 
 /// Time after which clients are warned of an outage in which writes are still tried.
 const WARN_AFTER: Duration = Duration::from_secs(10);
-/// Time for which a replica without a leader starts new map streams; after a longer time its state
-/// would miss too many changes by administrators. Open streams continue.
-pub const STALE_SERVICE_MAX: Duration = Duration::from_secs(15 * 60);
 /// First capability version with display messages (`tailcfg.DisplayMessages`).
 pub(super) const DISPLAY_MESSAGES_CAPVER: u16 = 117;
 /// Id of the warning in `tailcfg.MapResponse.DisplayMessages`.
