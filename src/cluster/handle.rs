@@ -7,6 +7,7 @@ use std::time::Duration;
 use hydrascale_net::cpu_share::CpuShare;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_net::tasks::Tasks;
+use hydrascale_netmap::Alternatives;
 use hydrascale_policy::ParsedPolicy;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
@@ -75,6 +76,7 @@ pub(super) struct ThisReplica {
     pub(super) join_settings: OnceLock<JoinSettings>,
     own_config: Reloadable<pb::ConfigSummary>,
     relay_warnings: Reloadable<Vec<Finding>>,
+    alternatives: Reloadable<Option<Alternatives>>,
     pub(super) conflicts: Conflicts,
     /// Term in which this replica leads.
     pub(super) leadership: Reloadable<Option<u64>>,
@@ -130,6 +132,7 @@ impl Cluster {
             join_settings: OnceLock::new(),
             own_config: Reloadable::default(),
             relay_warnings: Reloadable::default(),
+            alternatives: Reloadable::default(),
             conflicts: Conflicts::default(),
             leadership: Reloadable::default(),
         });
@@ -371,6 +374,12 @@ impl Cluster {
     /// Returns this replica's warnings about the announced relay and STUN addresses, for the report.
     pub fn relay_warnings(&self) -> &Reloadable<Vec<Finding>> {
         &self.inner.replica.relay_warnings
+    }
+
+    /// Returns the addresses to which clients can move. They are set only during an outage, and only
+    /// if no load balancer moves the clients.
+    pub fn alternatives(&self) -> &Reloadable<Option<Alternatives>> {
+        &self.inner.replica.alternatives
     }
 
     /// Returns the share of this tailnet in the processors. The first tailnet has no limit.

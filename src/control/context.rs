@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::diversion::Diversions;
 use super::limits;
 use super::login_watch::LoginWatch;
 use super::metrics::{ControlMetrics, Limit};
@@ -64,6 +65,7 @@ struct ThisReplica {
     read_rounds: ReadRounds,
     large_bodies: Semaphore,
     anonymous_large_bodies: Semaphore,
+    diversions: Diversions,
     drain: CancellationToken,
     drain_began: OnceLock<Instant>,
     tasks: TaskTracker,
@@ -88,6 +90,7 @@ impl Control {
             read_rounds: ReadRounds::new(),
             large_bodies: Semaphore::new(limits::LARGE_BODIES_MAX),
             anonymous_large_bodies: Semaphore::new(limits::LARGE_BODIES_MAX),
+            diversions: Diversions::default(),
             drain: CancellationToken::new(),
             drain_began: OnceLock::new(),
             tasks: TaskTracker::new(),
@@ -261,6 +264,10 @@ impl Control {
 
     pub(super) fn large_bodies(&self) -> &Semaphore {
         &self.inner.replica.large_bodies
+    }
+
+    pub(super) fn diversions(&self) -> &Diversions {
+        &self.inner.replica.diversions
     }
 
     pub(super) fn drain(&self) -> &CancellationToken {

@@ -33,7 +33,7 @@ pub async fn serve_grpc(
     let serve = move |tcp, connection| {
         serve_tcp(shared.clone(), tcp, transport.clone(), connection, router.clone())
     };
-    accept(&control, listener, acceptor, serve).await;
+    accept(&control, &listener, acceptor, serve).await;
 }
 
 async fn serve_tcp(

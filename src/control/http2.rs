@@ -288,10 +288,17 @@ async fn respond_to(
             if let Some(reason) = reply.refusal() {
                 session.log_refusal(route.name(), reason);
             }
-            if let Err(error) = reply.send(&mut respond) {
+            let event = answered(session, route, status);
+            if matches!(event, Event::Unavailable)
+                && matches!(route, Route::Register | Route::Map)
+                && session.divert()
+            {
+                // The client repeats a refused stream at once. After a 503 it waits for up to 45 s.
+                respond.send_reset(Reason::REFUSED_STREAM);
+            } else if let Err(error) = reply.send(&mut respond) {
                 tracing::debug!(%error, "response not sent");
             }
-            (status, answered(session, route, status))
+            (status, event)
         }
         Answer::Stream(stream) => {
             let stream = stream.run(respond).map(|()| Event::Answered);

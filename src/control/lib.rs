@@ -12,6 +12,7 @@
 mod c2n;
 mod context;
 mod diagnostics;
+mod diversion;
 mod grpc_port;
 mod http2;
 mod https;

@@ -73,14 +73,17 @@ pub async fn serve(
     let serve = move |tcp, connection| {
         serve_tcp(shared.clone(), tcp, transport.clone(), connection, router.clone())
     };
-    accept(&control, listener, acceptor, serve).await;
+    tokio::join!(
+        control.diversions().enforce(&listener),
+        accept(&control, &listener, acceptor, serve)
+    );
 }
 
 /// Runs `serve` for each connection that `acceptor` admits. The port stays open during the drain: a
 /// load balancer would take a closed one for a dead replica, and cut all of its sessions at once.
 pub(super) async fn accept<F>(
     control: &Control,
-    listener: TcpListener,
+    listener: &TcpListener,
     acceptor: Acceptor,
     serve: impl Fn(TcpStream, Connection) -> F + Send + Sync + 'static,
 ) where

@@ -126,7 +126,7 @@ pub(super) async fn handle(
     // values, and stamps it as older than the node's move to this replica.
     let stale = !wait_for_read_barrier(session).await?;
     // A report is accepted at any time: open streams need the paths in it.
-    if !is_report {
+    if !is_report && !continues_stream(session, node.id, &request) {
         session.refuse_if_too_stale()?;
     }
     // The node was deleted or got another key before this request, according to a newer state.
@@ -166,6 +166,15 @@ pub(super) async fn handle(
         process: Processes::number(request.disco_key),
     };
     Ok(Some(Stream { session: Arc::clone(session), request, found }))
+}
+
+/// Returns true if the client has tried other replicas in vain, at the request of this one. It is
+/// then served like a client whose stream has stayed open, however old the state is.
+fn continues_stream(session: &Session, node: NodeId, request: &MapRequest) -> bool {
+    let cluster = session.control.cluster();
+    session.control.streams().is_returning(node, Processes::number(request.disco_key))
+        && cluster.knows_state_age()
+        && cluster.halted().is_none()
 }
 
 /// Returns the node of the request.

@@ -68,6 +68,8 @@ pub enum Limit {
     Barrier,
     /// `cluster.serve_without_quorum`
     StaleService,
+    /// Refused clients that exceeded the limit of addresses diverted to other replicas
+    Diversions,
     /// Map requests with a newer Tailnet Lock than this replica has
     StaleLock,
     /// `LOCK_REQUESTS_PER_MINUTE`

@@ -159,6 +159,18 @@ impl Session {
         self.handed_off.cancel();
     }
 
+    /// Makes the client's next connection go to another replica, if no load balancer does that.
+    /// Returns true on success.
+    pub(super) fn divert(&self) -> bool {
+        let control = &self.control;
+        let address = self.peer.address.to_canonical();
+        // The address of a proxy stands for all clients.
+        let is_proxy = self.peer.source.is_none() || address.is_loopback();
+        !is_proxy
+            && control.cluster().alternatives().get().is_some()
+            && control.diversions().divert(address, control.metrics())
+    }
+
     /// Resolves when the client should leave this replica.
     pub(super) async fn handed_off(&self) {
         self.handed_off.cancelled().await;

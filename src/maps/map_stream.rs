@@ -16,6 +16,7 @@ mod driver;
 mod duplicates;
 mod feed;
 mod full_maps;
+mod hand_offs;
 mod headscale_metrics;
 mod joins;
 mod metrics;
@@ -37,7 +38,7 @@ use std::time::Duration;
 
 use hydrascale_netmap::{KeepAlive, NetmapConfig, NetmapInput};
 use hydrascale_state::State;
-use hydrascale_types::Timestamp;
+use hydrascale_types::{NodeId, Timestamp};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -48,6 +49,7 @@ use self::driver::{Driver, StreamContext};
 pub use self::driver::{FrameSink, SinkError};
 use self::feed::Feed;
 use self::full_maps::FullMaps;
+use self::hand_offs::HandOffs;
 pub use self::headscale_metrics::HeadscaleMetrics;
 pub use self::metrics::{Bound, MapMetrics, StreamEnd};
 use self::one_shots::OneShots;
@@ -150,6 +152,7 @@ impl MapStreams {
             delta_compute_limit: ComputeLimit::new(cpu),
             metrics,
             keep_alive: KeepAlive::default(),
+            hand_offs: HandOffs::default(),
         };
         let inner = Inner {
             context: Arc::new(context),
@@ -216,6 +219,12 @@ impl MapStreams {
     /// replica stops.
     pub async fn netmap_input_at(&self, index: u64) -> Option<Arc<NetmapInput>> {
         self.inner.context.feed.netmap_input_at(index).await
+    }
+
+    /// Returns true if this replica has just closed the stream of this client process, to make it try
+    /// the other replicas.
+    pub fn is_returning(&self, node: NodeId, process: u64) -> bool {
+        self.inner.context.hand_offs.is_returning(node, process)
     }
 
     /// Resolves when clients should move to other replicas.

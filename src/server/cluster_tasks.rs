@@ -21,7 +21,7 @@ use tokio::task::JoinSet;
 
 use super::error::ServeError;
 use super::reload::Reloader;
-use super::{boot, relay};
+use super::{alternatives, boot, relay};
 use crate::boot::noise_key;
 
 /// Starts the tasks that keep the cluster's records of this replica and its nodes up to date.
@@ -75,6 +75,7 @@ pub(super) fn spawn_cluster_tasks(
     spawn_membership_task(cluster.clone(), tasks);
     spawn_repair_reports(cluster.clone(), tasks);
     spawn_silent_relays(cluster.clone(), config.cluster.timing_multiplier, tasks);
+    alternatives::spawn(config, cluster.clone(), tasks);
     relay::spawn_check(config, cluster.clone(), tasks);
     relay::spawn_drainer(cluster.clone(), relay.clone(), tasks);
     relay::hand_off::spawn(config, cluster.clone(), relay.clone(), tasks);

@@ -3,6 +3,7 @@
 
 mod acme;
 mod additional;
+mod alternatives;
 mod backups;
 mod boot;
 mod client_services;

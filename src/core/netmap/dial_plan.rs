@@ -1,11 +1,14 @@
 //! Dial plan: addresses at which clients reach the control plane next time
 //! (`tailcfg.ControlDialPlan`).
 
+mod alternatives;
+
 use std::net::IpAddr;
 
 use hydrascale_state::{Relay, State};
 use hydrascale_types::tailcfg::{ControlDialPlan, ControlIpCandidate};
 
+pub use self::alternatives::Alternatives;
 use super::NetmapConfig;
 
 /// Timeout of a connection attempt to one candidate, in seconds; 0 would fail at once.

@@ -197,7 +197,8 @@ fn viewer_fields(
             disable_log_tail: !config.features.settings(state).logtail,
             ..Debug::default()
         }),
-        control_dial_plan: dial_plan(state, config),
+        // Always present, to replace the plan with which another replica has sent the client away.
+        control_dial_plan: Some(dial_plan(state, config).unwrap_or_default()),
         ..Default::default()
     }
 }

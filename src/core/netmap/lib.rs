@@ -32,6 +32,7 @@ pub mod testing;
 mod tests;
 
 pub use self::delta::{Audience, Delta, DeltaFrames, Group};
+pub use self::dial_plan::Alternatives;
 pub use self::features::FeatureConfig;
 pub use self::frame::{Encoding, KeepAlive, encode};
 pub use self::full_map::{FullMapBuilder, Page};

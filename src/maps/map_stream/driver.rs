@@ -20,6 +20,7 @@ use super::Clock;
 use super::compute_limit::ComputeLimit;
 use super::feed::Feed;
 use super::full_maps::{FRESH_TIME_MAX, FullMaps, Slot};
+use super::hand_offs::HandOffs;
 use super::headscale_metrics::MessageKind;
 use super::metrics::{Bound, MapMetrics, StreamEnd};
 use super::service_state::ServiceState;
@@ -81,6 +82,7 @@ pub(super) struct StreamContext {
     pub(super) delta_compute_limit: ComputeLimit,
     pub(super) metrics: MapMetrics,
     pub(super) keep_alive: KeepAlive,
+    pub(super) hand_offs: HandOffs,
 }
 
 /// Map stream or single map of one client.
@@ -123,14 +125,8 @@ impl<'a> Driver<'a> {
 
     /// Sends a full map and all later changes of it until the stream ends; returns the reason.
     pub(super) async fn run(&mut self, sink: &mut impl FrameSink) -> StreamEnd {
-        if let Err(end) = self.send_full_map(sink).await {
+        if let Err(end) = self.start(sink).await {
             return end;
-        }
-        // Not earlier: a router that waits for its first map must not fail a probe.
-        self.requests.open();
-        // A client that connects to a cut-off replica found no other one.
-        if *self.service.borrow() == ServiceState::Drained {
-            self.schedule_leave(ServiceState::Drained);
         }
         let mut timer = pin!(sleep_until(self.keep_alive_at));
         loop {
@@ -139,6 +135,38 @@ impl<'a> Driver<'a> {
                 return end;
             }
         }
+    }
+
+    /// Sends the first full map. A cut-off replica first makes the client try the other replicas,
+    /// because the client may already have a newer netmap.
+    async fn start(&mut self, sink: &mut impl FrameSink) -> Result<(), StreamEnd> {
+        let context = self.context;
+        let StreamRequest { node_id, process, .. } = *self.stream.request();
+        let was_cut_off = *self.service.borrow() == ServiceState::CutOff;
+        if was_cut_off
+            && let Some(attempt) = context.hand_offs.next_attempt(node_id, process)
+            && let Some(step) = self.hand_off_step(attempt)
+        {
+            return self.perform(MessageKind::KeepAlive, step, sink).await;
+        }
+        self.send_full_map(sink).await?;
+        // Not earlier: a router that waits for its first map must not fail a probe.
+        self.requests.open();
+        let service = *self.service.borrow();
+        if !was_cut_off || service != ServiceState::CutOff {
+            self.schedule_leave(service);
+        } else if context.cluster.alternatives().get().is_some() {
+            self.leave_at = Some(Instant::now() + context.hand_offs.stay());
+        }
+        Ok(())
+    }
+
+    /// Returns the step that sends the client to other replicas, if there is a plan for this attempt.
+    fn hand_off_step(&self, attempt: usize) -> Option<Step> {
+        let plan = Option::as_ref(&self.context.cluster.alternatives().get())?.plan(attempt)?;
+        let request = self.stream.request();
+        self.context.hand_offs.record(request.node_id, request.process, attempt);
+        Some(Step::HandOff(self.stream.dial_plan_frame(plan)))
     }
 
     /// Waits for the next event. Each delta postpones the keep-alive, so `timer` is not moved to a
@@ -233,7 +261,7 @@ impl<'a> Driver<'a> {
         }
         let now = Instant::now();
         if self.leave_at.is_some_and(|at| at <= now) {
-            return Err(StreamEnd::HandedOff);
+            return self.hand_off_step(0).ok_or(StreamEnd::HandedOff);
         }
         if self.store_at.is_some_and(|at| at <= now) {
             return Ok(self.stream.store_filter());
@@ -378,6 +406,10 @@ impl<'a> Driver<'a> {
             Step::SendLast(frame) => {
                 self.send(kind, frame, sink).await?;
                 Err(StreamEnd::Gone)
+            }
+            Step::HandOff(frame) => {
+                self.send(kind, frame, sink).await?;
+                Err(StreamEnd::HandedOff)
             }
             Step::End => Err(StreamEnd::Gone),
         }

@@ -7,7 +7,7 @@ use hydrascale_netmap::{
     DeltaFrames, Encoding, NetmapConfig, NetmapInput, encode, logout_message, rebuild_message,
 };
 use hydrascale_state::{Node, State};
-use hydrascale_types::tailcfg::{MapResponse, PingRequest, TkaInfo};
+use hydrascale_types::tailcfg::{ControlDialPlan, MapResponse, PingRequest, TkaInfo};
 use hydrascale_types::{NodeId, NodeKey, Release, Timestamp};
 
 use super::duplicates;
@@ -92,6 +92,8 @@ pub(super) enum Step {
     Idle,
     /// The node was deleted: send this frame and end the stream.
     SendLast(Bytes),
+    /// Send this dial plan, and make the client dial again.
+    HandOff(Bytes),
     /// The node has another key: end the stream.
     End,
 }
@@ -100,7 +102,7 @@ impl Step {
     /// Returns the number of bytes to send.
     pub(super) fn len(&self) -> usize {
         match self {
-            Self::Send(frame) | Self::SendLast(frame) => frame.len(),
+            Self::Send(frame) | Self::SendLast(frame) | Self::HandOff(frame) => frame.len(),
             Self::SendEach(frames) => frames.iter().map(Bytes::len).sum(),
             Self::SendFullMap(first) => first.as_ref().map_or(0, Bytes::len),
             Self::Idle | Self::End => 0,
@@ -128,6 +130,10 @@ impl MapStream {
             warn_at: None,
             has_funnel: false,
         }
+    }
+
+    pub(super) const fn request(&self) -> &StreamRequest {
+        &self.request
     }
 
     pub(super) const fn encoding(&self) -> Encoding {
@@ -320,6 +326,16 @@ impl MapStream {
     pub(super) fn request_frame(&self, request: PingRequest) -> Bytes {
         let message =
             MapResponse { keep_alive: true, ping_request: Some(request), ..MapResponse::default() };
+        encode(&message, self.encoding())
+    }
+
+    /// Returns the message with a dial plan. It is a keep-alive, so it may precede the full map.
+    pub(super) fn dial_plan_frame(&self, plan: ControlDialPlan) -> Bytes {
+        let message = MapResponse {
+            keep_alive: true,
+            control_dial_plan: Some(plan),
+            ..MapResponse::default()
+        };
         encode(&message, self.encoding())
     }
 

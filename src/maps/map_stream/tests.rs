@@ -3,6 +3,7 @@
 
 mod audience;
 mod duplicates;
+mod hand_offs;
 mod joins;
 mod lifetime;
 mod messages;

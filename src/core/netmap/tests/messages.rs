@@ -201,7 +201,7 @@ fn a_compressed_frame_is_one_zstd_frame_with_size_and_without_checksum() {
 #[test]
 fn a_dial_plan_lists_the_replicas_that_are_up_once_there_are_two() {
     let mut net = tailnet(1);
-    assert_eq!(full(&net, FIRST).control_dial_plan, None);
+    assert_eq!(full(&net, FIRST).control_dial_plan.unwrap().candidates, []);
     net.config.replicas_serve_server_url = true;
     net.config.lists_replicas = true;
     net.start_replica(2);

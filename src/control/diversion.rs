@@ -1,0 +1,85 @@
+//! Diverts a client that this replica cannot serve to the next address of `server_url`.
+//!
+//! A client without a map stream cannot get a dial plan. It tries the next address only if TCP does
+//! not connect within 300 ms (`dnscache.dialCall.raceDial`), and never after an error in TLS or
+//! HTTP. The listeners therefore ignore its connection attempts for a moment. Open connections
+//! continue, and TCP repeats an ignored attempt.
+
+#[cfg(target_os = "linux")]
+mod filter;
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
+
+use crate::metrics::{ControlMetrics, Limit};
+
+/// Time for which an address is ignored: longer than a client's first retries, and shorter than its
+/// dial timeout of 10 s.
+const IGNORE_FOR: Duration = Duration::from_secs(5);
+/// Minimum interval between two diversions of an address, which other clients may share.
+const INTERVAL: Duration = Duration::from_secs(15);
+/// Maximum number of addresses per interval. The kernel limits the size of a filter.
+const ADDRESSES_MAX: usize = 64;
+
+/// Start of the last diversion of each address.
+#[derive(Default)]
+pub(super) struct Diversions(watch::Sender<BTreeMap<IpAddr, Instant>>);
+
+impl Diversions {
+    /// Starts to ignore an address, unless that was done recently. Returns true if it has started.
+    pub(super) fn divert(&self, address: IpAddr, metrics: &ControlMetrics) -> bool {
+        self.0.send_if_modified(|started| {
+            started.retain(|_, at| at.elapsed() < INTERVAL);
+            if started.contains_key(&address) {
+                return false;
+            }
+            if started.len() >= ADDRESSES_MAX {
+                metrics.limit_hit(Limit::Diversions);
+                return false;
+            }
+            started.insert(address, Instant::now());
+            true
+        })
+    }
+
+    /// Applies the diversions to a listener. Never returns.
+    pub(super) async fn enforce(&self, listener: &TcpListener) {
+        let mut changes = self.0.subscribe();
+        let mut end = None;
+        loop {
+            tokio::select! {
+                _ = changes.changed() => {}
+                () = sleep_until(end.unwrap_or_else(Instant::now)), if end.is_some() => {}
+            }
+            let mut ignored = changes.borrow_and_update().clone();
+            ignored.retain(|_, at| at.elapsed() < IGNORE_FOR);
+            end = ignored.values().min().map(|at| *at + IGNORE_FOR);
+            #[cfg(target_os = "linux")]
+            if let Err(error) = filter::ignore(listener, &Vec::from_iter(ignored.into_keys())) {
+                tracing::warn!(%error, "cannot divert refused clients to other replicas");
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_that_is_refused_repeatedly_does_not_lock_its_address_out() {
+        let diversions = Diversions::default();
+        let metrics = ControlMetrics::default();
+        let mut starts = Vec::new();
+        for second in 0..40 {
+            starts.extend(diversions.divert([192, 0, 2, 1].into(), &metrics).then_some(second));
+            tokio::time::advance(Duration::from_secs(1)).await;
+        }
+        assert_eq!(starts, [0, 15, 30]);
+    }
+}
