@@ -3,6 +3,7 @@
 mod balancers;
 mod leader;
 mod network;
+mod outage;
 mod raft;
 
 use hydrascale_kit::Group;
@@ -12,7 +13,11 @@ pub(crate) fn group() -> Group {
         .release(leader::release())
         .release(raft::release())
         .release(balancers::release())
+        .ci(outage::ci())
+        .release(outage::release())
         // The test network itself.
         .ci(network::ci())
         .release(network::release())
+        // Subnet routers and relays.
+        .release(routers::release())
 }

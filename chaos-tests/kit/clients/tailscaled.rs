@@ -121,6 +121,12 @@ impl Tailscaled {
         Self::start(program, &self.options).await
     }
 
+    /// Kills the daemon and starts it with the same state, but without its stored netmap.
+    pub async fn restart_without_netmap(mut self) -> Result<Self> {
+        self.process.kill().await?;
+        Self::start_with(self.program, &self.options, &[("TS_USE_CACHED_NETMAP", "0")]).await
+    }
+
     /// Runs `tailscale up` with the control URL, the host name and these flags.
     pub async fn up(&self, flags: &str) -> Result<()> {
         let ClientOptions { hostname, control_url, .. } = &self.options;

@@ -140,7 +140,7 @@ impl Default for Options {
 pub(super) fn text(index: usize, name: &str, dir: &Path, options: &Options) -> String {
     let address = replica_ip(index);
     let advertised = if options.proxied { links::host_name(name) } else { address.to_string() };
-    let url = options.tls.url();
+    let url = server_url(options);
     let (certificate, relay_certificate) = certificate_lines(dir, options);
     let relay = relay_lines(index, &relay_certificate, options);
     let grpc = match options.tls {
@@ -244,5 +244,13 @@ fn certificate_lines(dir: &Path, options: &Options) -> (String, String) {
         (String::new(), relay(&certificate::relay_dir(scratch)))
     } else {
         Default::default()
+    }
+}
+
+/// On a network with sites, the replicas use the name of the first site, which they can resolve.
+fn server_url(options: &Options) -> String {
+    match options.sites.first().filter(|_| options.tls == Tls::Replicas) {
+        Some(site) => format!("https://{}.{CONTROL_NAME}:{CLIENT_PORT}", sites::NAMES[*site]),
+        None => options.tls.url(),
     }
 }
