@@ -204,11 +204,15 @@ impl JoinService {
         ))
     }
 
+    /// Returns the members with the leader last, which is the one that a new replica asks first.
     fn peers(&self) -> Vec<pb::Member> {
         let members = self.core.directory().members.into_iter().map(|(replica_id, member)| {
             pb::Member { replica_id, name: member.name, addr: member.addr }
         });
-        members.collect()
+        let mut peers: Vec<pb::Member> = members.collect();
+        let leader = self.core.leader();
+        peers.sort_by_key(|peer| Some(peer.replica_id) == leader);
+        peers
     }
 }
 
