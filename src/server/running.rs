@@ -212,7 +212,7 @@ impl RunningReplica {
     /// Waits until nodes have chosen another home relay, while the current one still works.
     pub(super) async fn wait_for_home_changes(&self) {
         let homes = self.cluster.home_node_count();
-        if homes == 0 {
+        if homes == 0 || self.cluster.keeps_home_nodes() {
             return;
         }
         tracing::info!(homes, "waiting for nodes to choose another home relay");

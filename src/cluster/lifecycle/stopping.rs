@@ -12,6 +12,10 @@ use tokio::time::timeout;
 
 use crate::handle::Cluster;
 
+/// Number of regions that a client measures regularly, beside its home
+/// (`netcheck.numIncrementalRegions`). It measures the others every five minutes.
+const MEASURED_REGIONS: usize = 3;
+
 impl Cluster {
     /// Announces that this replica is stopping, so that nodes choose another home relay, and waits
     /// until no online node uses this one: at most `grace_period`, and not at all if no other
@@ -22,6 +26,14 @@ impl Cluster {
             // Nodes that remain after the timeout have no other relay or do not react.
             let _ = timeout(grace_period, self.announce_stop_and_wait(me)).await;
         }
+    }
+
+    /// Returns true if nodes should keep this replica's region as their home during a restart, and
+    /// use a stand-in. Among many regions, a client that has left one does not notice its return.
+    pub fn keeps_home_nodes(&self) -> bool {
+        let state = self.state();
+        state.replicas_with_own_relay().iter().any(|replica| replica.id == self.replica_id())
+            && state.derp_map().regions.is_some_and(|regions| regions.len() > MEASURED_REGIONS)
     }
 
     /// Returns the number of online nodes that use this replica's relay as their home relay.

@@ -320,6 +320,8 @@ impl<'a> Txn<'a> {
         // If the policy hides regions, clients can get relays that the state's own map does not list.
         self.change.derp_map |= old.is_some_and(|old| {
             (&old.relay, old.relay_silent) != (&replica.relay, replica.relay_silent)
+                || old.incarnation != replica.incarnation
+                    && self.state.replicas_with_own_relay().len() > 1
         });
         let old_map = self.state.derp_map();
         self.write(replica.id, Some(replica));

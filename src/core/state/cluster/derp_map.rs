@@ -5,6 +5,7 @@ mod nodes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::DerpSource;
 use hydrascale_types::RegionId;
 use hydrascale_types::tailcfg::{DerpHomeParams, DerpMap, DerpRegion};
@@ -99,7 +100,9 @@ impl State {
 
     fn add_outside_regions(&self, regions: &mut BTreeMap<RegionId, DerpRegion>) {
         let of_replicas = self.index.replica_by_region.keys();
-        let mut names = of_replicas.copied().flat_map(node_names).collect();
+        let in_use =
+            regions.values().flat_map(|region| &region.nodes).map(|node| node.name.clone());
+        let mut names = of_replicas.copied().flat_map(node_names).chain(in_use).collect();
         for (written, id) in self.outside_region_ids() {
             let mut region = self.derp_sources.regions[&written].clone();
             region.region_id = id;
@@ -133,7 +136,7 @@ impl State {
         // through a frozen relay until their read timeout of 120 s (Tailscale 1.102).
         let is_down = order.first().is_some_and(|member| member.down_since.is_some());
         let suffix = if is_down { " (down)" } else { "" };
-        let region = DerpRegion {
+        let mut region = DerpRegion {
             region_id: id,
             region_code: or_name(&relay.region_code),
             region_name: or_name(&relay.region_name) + suffix,
@@ -141,6 +144,14 @@ impl State {
             nodes: nodes(id, first, relays),
             ..DerpRegion::default()
         };
+        // A client stays at a stand-in for as long as that connection works. A new name at each
+        // start of the first relay makes it dial once more.
+        if let ([member, _, ..], [node, ..]) = (order.as_slice(), region.nodes.as_mut_slice())
+            && member.incarnation > 1
+            && self.replicas().all(|other| other.levels.1 >= LEVEL_0_2)
+        {
+            node.name = format!("{}-{}", node.name, member.incarnation);
+        }
         Some((id, region))
     }
 }
