@@ -130,6 +130,14 @@ fn unlisted_status(
         ),
         ("primary routes", listed.routes || keeps_primaries),
         (
+            "failback delay",
+            listed.routes
+                || listed.online
+                || listed.expiry
+                || lists_signature
+                || before.router_rank(id).health().1 == after.router_rank(id).health().1,
+        ),
+        (
             "carried prefixes",
             listed.routes || before.carried_subnets(old) == after.carried_subnets(new),
         ),

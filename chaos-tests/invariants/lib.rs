@@ -20,6 +20,7 @@ mod ids;
 mod monitor;
 mod operation;
 pub mod revocation;
+mod routers;
 mod rows;
 mod settings;
 mod state;

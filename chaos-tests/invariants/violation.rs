@@ -37,6 +37,8 @@ pub enum Invariant {
     Access,
     /// Settings change only as requested, and stay within the operator's limits.
     Settings,
+    /// No subnet is routed to a router while another one is healthier.
+    Routers,
 }
 
 impl fmt::Display for Invariant {
@@ -58,6 +60,7 @@ impl fmt::Display for Invariant {
             Self::Absence => "absence",
             Self::Access => "access on request",
             Self::Settings => "settings",
+            Self::Routers => "choice of routers",
         })
     }
 }

@@ -206,6 +206,7 @@ impl Draw<'_> {
             (AttributeKind::Assigned, "custom:tier", ["1", "3"]),
             (AttributeKind::Assigned, "custom:tier", ["2", "5"]),
             (AttributeKind::Capability, "example.com/cap/x", ["[]", "[1]"]),
+            (AttributeKind::Capability, "router-priority", ["[1]", "[2]"]),
         ]);
         let expires = kind == AttributeKind::Assigned && self.chance(40);
         let update = v1::Attribute {

@@ -15,6 +15,7 @@ mod overrides;
 mod policy;
 mod rebuilds;
 mod recorders;
+mod router_choice;
 mod routers;
 mod rust_client;
 mod scenarios;

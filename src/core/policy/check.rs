@@ -8,7 +8,7 @@ pub(crate) mod spelling;
 use std::collections::BTreeSet;
 use std::fmt;
 
-use hydrascale_state::{POLICY_BYTES_MAX, State};
+use hydrascale_state::{POLICY_BYTES_MAX, ROUTER_PRIORITY, State};
 use hydrascale_syntax::hujson::{self, Kind};
 use hydrascale_syntax::{PolicyError, PolicyErrors, Position, hidden_characters};
 use hydrascale_types::Timestamp;
@@ -233,7 +233,10 @@ fn attribute_warnings(document: &Document) -> impl Iterator<Item = PolicyError> 
                 harm(name).map(|reason| format!("{name:?} is not sent to clients: {reason}"));
             let is_ignored = name == DISABLE_HYBRID_HANDSHAKES && !hybrid_is_off;
             let ignored = || format!("{name:?} has no effect unless its target is \"*\"");
+            let per_node =
+                || format!("{name:?} has no effect in a policy: use `nodes attributes set`");
             let message = harmful
+                .or_else(|| (name == ROUTER_PRIORITY).then(per_node))
                 .or_else(|| is_ignored.then(ignored))
                 .or_else(|| attribute_warning(name, has_values))
                 .or_else(|| Some(format!("{name:?}: {}", risk(name)?)))?;

@@ -39,6 +39,8 @@ pub(super) enum Deadline {
     Access(UserId),
     /// The deleted tailnet can no longer be brought back: its entry is removed.
     Tailnet(TailnetId),
+    /// The router has worked for long enough since its failure: it can take its routes back.
+    Failback(NodeId),
     /// The node's key expires: its peers get a delta.
     Expiry(NodeId),
 }
@@ -87,6 +89,7 @@ impl Deadlines {
             | Deadline::Grace(_)
             | Deadline::Access(_)
             | Deadline::Tailnet(_)
+            | Deadline::Failback(_)
             | Deadline::SshCheck(_)
             | Deadline::SshApproval(_) => None,
         })

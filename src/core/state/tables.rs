@@ -111,7 +111,7 @@ tables! {
     0xc8 dns_challenges: v1::DnsChallengesRow, key NodeId = |row| NodeId(row.node_id), in Map,
         marks flag(dns_challenges);
     0xd0 routers: v1::RouterRow, key NodeId = |row| NodeId(row.node_id), in InlineMap,
-        marks nothing, check validate_router;
+        marks nothing, index index_router, check validate_router;
     0xd1 primaries: Primary, key IpNet = |row| row.prefix, in InlineMap,
         marks nothing, check validate_primary;
     0xd2 services: Service, key String = |row| row.name.clone(),

@@ -9,8 +9,8 @@ use crate::testing::client::Client;
 use crate::testing::{Netmaps, frames_for, full_map};
 use crate::{DeltaFrames, Encoding};
 
-const SUBNET: &str = "10.1.0.0/16";
-const VIA: &str = r#"{"tagOwners": {"tag:router": []},
+pub(super) const SUBNET: &str = "10.1.0.0/16";
+pub(super) const VIA: &str = r#"{"tagOwners": {"tag:router": []},
     "grants": [{"src": ["alice@"], "dst": ["10.1.0.0/16"], "ip": ["*"], "via": ["tag:router"]}]}"#;
 
 #[test]

@@ -1,6 +1,7 @@
 //! The node attributes that Tailscale's clients or this server know, and warnings about those that
 //! have no effect. Each name needs a row in `testdata/effects.txt`.
 
+use hydrascale_state::ROUTER_PRIORITY;
 use hydrascale_state::lock::LOCK_ATTRIBUTE;
 
 use super::{
@@ -135,10 +136,14 @@ pub fn attribute_warning(name: &str, has_values: bool) -> Option<String> {
         (!has_values).then_some("it needs a list of values, which a policy gives in \"app\"")?
     } else if let Some(profile) = name.strip_prefix(NEXTDNS) {
         (!is_nextdns_profile(profile)).then_some("a profile has only letters, digits and ._-")?
-    } else if FLAGS.contains(&name) || FunnelPorts::is_attribute(name) || is_foreign(name) {
+    } else if FLAGS.contains(&name)
+        || name == ROUTER_PRIORITY
+        || FunnelPorts::is_attribute(name)
+        || is_foreign(name)
+    {
         return None;
     } else {
-        return Some(match closest(name, known()) {
+        return Some(match closest(name, known().chain([ROUTER_PRIORITY])) {
             Some(meant) => format!("{name:?} has no effect: write {meant:?}"),
             None => format!(
                 "{name:?} is not a known attribute; it is sent as written. Name the attributes of \

@@ -1,7 +1,7 @@
 //! Validation of attributes that are set for one node.
 
 use hydrascale_proto::state::v1::Attribute;
-use hydrascale_state::AttributeKind;
+use hydrascale_state::{AttributeKind, ROUTER_PRIORITY, parse_router_priority};
 use serde_json::{Map, Value};
 
 use super::{DISABLE_HYBRID_HANDSHAKES, harm};
@@ -46,6 +46,10 @@ fn check_form(kind: AttributeKind, name: &str, value: &Value) -> Result<(), &'st
     let require = |holds: bool, reason| holds.then_some(()).ok_or(reason);
     require((1..=NAME_BYTES_MAX).contains(&name.len()), "the name is empty or too long")?;
     if kind == AttributeKind::Capability {
+        require(
+            name != ROUTER_PRIORITY || value.is_null() || parse_router_priority(value).is_some(),
+            "the value must be a list with one number from 0 to 65535, such as [100]",
+        )?;
         require(value.is_array() || value.is_null(), "the value must be a JSON list")?;
         // Netmaps contain no JSON escapes.
         let is_plain = |c: char| c.is_ascii_graphic() && !matches!(c, '"' | '\\');
@@ -127,6 +131,10 @@ mod tests {
             (Capability, json!({"a.example/b?c=1": [{"d": 1}]}), valid),
             (Capability, json!({AUDIT_LOGS: []}), forbidden),
             (Capability, json!({AUDIT_LOGS: null}), valid),
+            (Capability, json!({ROUTER_PRIORITY: [100]}), valid),
+            (Capability, json!({ROUTER_PRIORITY: null}), valid),
+            (Capability, json!({ROUTER_PRIORITY: [-1]}), malformed),
+            (Capability, json!({ROUTER_PRIORITY: []}), malformed),
             (Capability, json!({"": []}), malformed),
             (Capability, json!({"a": true}), malformed),
             (Capability, json!({"a": ["\""]}), malformed),

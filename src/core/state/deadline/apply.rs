@@ -35,6 +35,7 @@ impl Txn<'_> {
                 Deadline::Grace(id) => self.end_grace(id),
                 Deadline::Access(id) => self.expire_access(id),
                 Deadline::Tailnet(id) => self.delete::<TailnetEntry>(id),
+                Deadline::Failback(id) => self.end_failback_delay(id),
                 Deadline::Expiry(id) => self.announce_expiry(id),
             }
         }

@@ -5,17 +5,35 @@
 
 mod apply;
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use bytes::Bytes;
 use hydrascale_proto::state::v1::{PrimaryRow, RouterRow};
 use hydrascale_types::{NodeId, Timestamp};
 use ipnet::IpNet;
+use serde_json::Value;
 
+use crate::deadline::Deadline;
 use crate::tables::Codec;
 use crate::tables::codec::encode;
 use crate::tables::load_error::RowError;
-use crate::{Node, State};
+use crate::{AttributeKind, Node, State};
+
+/// Attribute of a node with its priority among the routers of a subnet; the highest is preferred.
+pub const ROUTER_PRIORITY: &str = "router-priority";
+/// Time for which a router must work after a failure before it takes routes from a healthy one.
+/// It spans ten probes, and the restarts of a service that crashes in a loop.
+const FAILBACK_DELAY: Duration = Duration::from_mins(1);
+
+/// Parses the values of the attribute [`ROUTER_PRIORITY`]: a list with one number.
+pub fn parse_router_priority(values: &Value) -> Option<u16> {
+    let [value] = values.as_array()?.as_slice() else {
+        return None;
+    };
+    value.as_u64()?.try_into().ok()
+}
 
 /// Availability of a node that serves its peers, such as a router, the host of a service or a
 /// recorder; the best one first.
@@ -35,12 +53,24 @@ pub enum Availability {
     Expired,
 }
 
-/// Order in which routers are chosen: by availability, then the one that has worked the longest.
+/// Order in which routers are chosen: by health, then by priority, then the one that has worked the
+/// longest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RouterRank {
     /// First criterion of the order.
     pub availability: Availability,
+    /// Start of the failback delay. The router whose delay ends first is preferred, so that the end
+    /// of a delay never moves a route to a worse router.
+    recovering_since_ms: Option<i64>,
+    priority: Reverse<u32>,
     returned_at_ms: i64,
+}
+
+impl RouterRank {
+    /// Returns the criteria that precede all preferences: availability and recent failures.
+    pub const fn health(self) -> (Availability, Option<i64>) {
+        (self.availability, self.recovering_since_ms)
+    }
 }
 
 impl State {
@@ -90,7 +120,21 @@ impl State {
             (true, true) => Availability::Failing,
             (false, _) => Availability::Offline,
         };
-        RouterRank { availability, returned_at_ms: row.returned_at_ms }
+        let is_recovering = row.has_failed && availability == Availability::Healthy;
+        RouterRank {
+            availability,
+            recovering_since_ms: is_recovering.then_some(row.returned_at_ms),
+            priority: Reverse(row.priority),
+            returned_at_ms: row.returned_at_ms,
+        }
+    }
+
+    /// Returns true if routes can move back to this subnet router from a healthy one.
+    fn has_failback(&self, id: NodeId) -> bool {
+        let subnets = self.node(id).into_iter().flat_map(|node| node.subnets());
+        let routers = BTreeSet::from_iter(subnets.flat_map(|prefix| self.routers_of(prefix)));
+        let mut nodes = routers.into_iter().filter_map(|router| self.node(router));
+        nodes.any(|node| node.router_priority() > 0)
     }
 
     /// Returns what a node offers to its peers in vain because its shields are up, such as "a subnet
@@ -132,6 +176,18 @@ impl State {
         self.index.routers_by_subnet.get(prefix).copied()
     }
 
+    pub(crate) fn index_router(
+        &mut self,
+        id: &NodeId,
+        _old: Option<&RouterRow>,
+        new: Option<&RouterRow>,
+    ) {
+        let end = new
+            .filter(|row| row.has_failed && !row.failing && row.returned_at_ms != 0)
+            .map(|row| Timestamp::from_unix_ms(row.returned_at_ms).saturating_add(FAILBACK_DELAY));
+        self.index.deadlines.set(Deadline::Failback(*id), end);
+    }
+
     pub(crate) fn validate_router(&self, router: &RouterRow) -> Result<(), RowError> {
         self.require_node(NodeId(router.node_id))
     }
@@ -147,6 +203,15 @@ impl Node {
     pub fn active_routes(&self) -> impl Iterator<Item = IpNet> {
         let approved = self.approved_routes.iter().copied();
         approved.filter(|route| self.is_authorized() && self.hostinfo.routable_ips.contains(route))
+    }
+
+    /// Returns the value of the attribute [`ROUTER_PRIORITY`]; 0 without a valid one.
+    pub fn router_priority(&self) -> u16 {
+        self.attributes
+            .of_kind(AttributeKind::Capability)
+            .find(|(name, _)| *name == ROUTER_PRIORITY)
+            .and_then(|(_, values)| parse_router_priority(&values))
+            .unwrap_or(0)
     }
 
     /// Returns the active routes without exit routes.

@@ -89,6 +89,17 @@ pub fn report_home(node_id: u64, region: u32) -> Op {
     Op::UpdateNode(v1::UpdateNode { node_id, home_derp: Some(region), ..Default::default() })
 }
 
+/// Sets the priority of a router.
+pub fn set_router_priority(node_id: u64, priority: u16) -> Op {
+    let attribute = v1::Attribute {
+        kind: v1::AttributeKind::Capability.into(),
+        name: crate::ROUTER_PRIORITY.to_owned(),
+        json: format!("[{priority}]"),
+        expires_at_ms: None,
+    };
+    Op::SetNodeAttributes(v1::SetNodeAttributes { node_id, updates: vec![attribute] })
+}
+
 /// Records a map stream of a node on a replica.
 pub fn open_stream(node_id: u64, replica_id: u64, incarnation: u64) -> Op {
     Op::OpenMapStream(v1::OpenMapStream { node_id, replica_id, incarnation, ..Default::default() })

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{RouterRow, SetRouterHealth};
-use hydrascale_types::NodeId;
+use hydrascale_types::{NodeId, Timestamp};
 use ipnet::IpNet;
 
 use super::Primary;
@@ -41,6 +42,7 @@ impl Txn<'_> {
                     || node_change.online
                     || node_change.expiry
                     || is_retagged
+                    || node_change.attributes && self.ctx.level >= LEVEL_0_2
             })
             .map(|(id, _)| *id)
             .collect();
@@ -49,10 +51,13 @@ impl Txn<'_> {
             let versions = before.node(id).into_iter().chain(self.state.node(id));
             subnets.extend(versions.flat_map(|node| node.subnets()));
             if !self.state.is_online_router(id) {
-                self.delete_router(id);
-            } else if !before.is_usable_router(id) && self.state.is_usable_router(id) {
+                self.reset_router(id, before);
+                continue;
+            }
+            if !before.is_usable_router(id) && self.state.is_usable_router(id) {
                 self.put_router(id, false);
             }
+            self.store_priority(id);
         }
         for prefix in subnets {
             self.elect(prefix, before.primary_router(prefix));
@@ -81,12 +86,12 @@ impl Txn<'_> {
         }
     }
 
-    /// Keeps the current primary unless another router has a better availability.
+    /// Keeps the current primary unless another router has a better health or priority.
     fn elect(&mut self, prefix: IpNet, current: Option<NodeId>) {
         let state = &self.state;
         let elected = state.routers_of(prefix).min_by_key(|id| {
             let rank = state.router_rank(*id);
-            (rank.availability, Some(*id) != current, rank, *id)
+            (rank.health(), rank.priority, Some(*id) != current, rank, *id)
         });
         let is_shared = state.routers_of(prefix).nth(1).is_some();
         let primary = elected.filter(|_| is_shared).map(|node_id| Primary { prefix, node_id });
@@ -105,19 +110,86 @@ impl Txn<'_> {
 
     fn put_router(&mut self, id: NodeId, failing: bool) {
         let mut row = RouterRow { failing, ..self.state.router_row(id) };
-        if !failing {
+        if failing {
+            row.has_failed = self.delays_failback(id);
+        } else {
             row.returned_at_ms = self.now().unix_ms();
         }
         self.put(row);
     }
 
-    fn delete_router(&mut self, id: NodeId) {
-        if self.state.routers.contains_key(&id) {
+    /// Clears the row of a node that is offline or no router, except for a recent failure.
+    fn reset_router(&mut self, id: NodeId, before: &State) {
+        let Some(old) = self.state.routers.get(&id).copied() else {
+            return;
+        };
+        // The loss of its replica is not a failure of the router.
+        let has_left = before.map_stream(id).is_some_and(|stream| stream.closed_at.is_some());
+        let has_failed = (old.has_failed || has_left) && self.delays_failback(id);
+        let row = RouterRow { node_id: id.0, has_failed, ..RouterRow::default() };
+        if !has_failed {
             self.delete::<RouterRow>(id);
+        } else if row != old {
+            self.put(row);
+        }
+    }
+
+    /// Copies the priority to the router's row, whose readers do not know the feature level.
+    fn store_priority(&mut self, id: NodeId) {
+        let row = self.state.router_row(id);
+        let priority = self.state.node(id).map_or(0, |node| u32::from(node.router_priority()));
+        if self.ctx.level >= LEVEL_0_2 && row.priority != priority {
+            self.put(RouterRow { priority, ..row });
+            self.announce_routes(id);
+        }
+    }
+
+    fn delays_failback(&self, id: NodeId) -> bool {
+        self.ctx.level >= LEVEL_0_2 && self.state.has_failback(id)
+    }
+
+    pub(crate) fn end_failback_delay(&mut self, id: NodeId) {
+        self.put(RouterRow { has_failed: false, ..self.state.router_row(id) });
+        self.announce_routes(id);
+    }
+
+    /// Restarts the failback delays that began after the time to which the cluster is set back.
+    pub(crate) fn rewind_failback_delays(&mut self, to: Timestamp) {
+        for row in self.state.routers.clone().values() {
+            if row.has_failed && row.returned_at_ms > to.unix_ms() {
+                self.put(RouterRow { returned_at_ms: to.unix_ms(), ..*row });
+                self.announce_routes(NodeId(row.node_id));
+            }
         }
     }
 
     pub(crate) fn announce_routes(&mut self, id: NodeId) {
         self.change.node(id, NodeChange { routes: true, ..NodeChange::default() });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_proto::state::v1::Command;
+
+    use super::*;
+    use crate::ApplyContext;
+    use crate::testing::{Tailnet, op};
+
+    #[test]
+    fn a_priority_has_no_effect_below_its_feature_level() {
+        let mut net = Tailnet::builder().user("alice").nodes(2).build();
+        net.start_replica(1);
+        for id in [1, 2].map(NodeId) {
+            net.report(id, r#"{"RoutableIPs": ["10.0.0.0/8"]}"#);
+            net.connect(id, 1);
+            net.set_routes(id, &["10.0.0.0/8"]);
+        }
+        for (level, primary) in [(LEVEL_0_2 - 1, 1), (LEVEL_0_2, 2)] {
+            let mut state = net.state.clone();
+            let ctx = ApplyContext { index: net.index + 1, now: net.now, level };
+            state.apply(&ctx, &Command { op: Some(op::set_router_priority(2, 1)) }).unwrap();
+            assert_eq!(state.primary_router("10.0.0.0/8".parse().unwrap()), Some(NodeId(primary)));
+        }
     }
 }
