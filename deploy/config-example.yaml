@@ -145,6 +145,8 @@ node:
     # name is gone, if both have the same user or the same tags; see FEATURES.md.
     reuse_names: false
   routes:
+    # Clients use the nearest router of a subnet, instead of one primary for all; see ROUTERS.md.
+    regional: false
     # Probes of routers that share a subnet. A primary that stops answering is replaced within
     # probe_interval + probe_timeout. The cluster uses the leader's settings.
     ha:

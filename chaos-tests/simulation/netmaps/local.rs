@@ -20,6 +20,7 @@ use hydrascale_types::{NodeId, Timestamp};
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom;
 use rand::{Rng, SeedableRng};
+use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -89,10 +90,11 @@ impl Replica {
         for _ in 0..self.rng.random_range(1..6) {
             let state = self.cluster.state();
             let now = self.cluster.now();
-            let op = match self.rng.random_range(0..22) {
+            let op = match self.rng.random_range(0..26) {
                 0..3 => service_step(&state, &mut self.rng),
                 3..9 => administrator::next(&mut self.generator, &state, now, self.rng.random()),
                 9 => rename_owner(&state, &mut self.rng),
+                22.. => router_step(&state, &mut self.rng),
                 _ => self.generator.next(&state, now),
             };
             if self.cluster.propose(op.clone()).await.is_ok() {
@@ -167,6 +169,40 @@ fn service_step(state: &State, rng: &mut StdRng) -> Op {
         hash: active.to_string(),
         services: vec![pb::AdvertisedService { name, ports, active }],
     })
+}
+
+/// Returns the next step by which a node becomes a regional router of one subnet, or changes as one.
+fn router_step(state: &State, rng: &mut StdRng) -> Op {
+    const SUBNET: &str = "10.1.0.0/16";
+    let node = state.nodes().filter(|node| node.is_authorized()).take(3).choose(rng);
+    let Some(node) = node.filter(|_| state.routes_regionally()) else {
+        return op::change_setting("node.routes.regional", Some(1));
+    };
+    let id = node.id.0;
+    if node.approved_routes.iter().all(|route| route.to_string() != SUBNET) {
+        return op::set_routes(id, &[SUBNET]);
+    }
+    match rng.random_range(0..6) {
+        0 => op::set_router_priority(id, rng.random_range(0..3)),
+        1 => {
+            let (failing, healthy) = [id].into_iter().partition(|_| rng.random_ratio(1, 3));
+            Op::SetRouterHealth(pb::SetRouterHealth { failing, healthy })
+        }
+        2 => {
+            let viewer = state.nodes().choose(rng).unwrap_or(node);
+            op::report_home(viewer.id.0, rng.random_range(900..903))
+        }
+        _ => {
+            let net_info = json!({
+                "PreferredDERP": rng.random_range(900..902),
+                "DERPLatency": {"902-v4": rng.random_range(0.0..0.1)},
+            });
+            op::report_hostinfo(
+                id,
+                &json!({"RoutableIPs": [SUBNET], "NetInfo": net_info}).to_string(),
+            )
+        }
+    }
 }
 
 /// Runs one seed; returns the number of compared grants, or the first difference.

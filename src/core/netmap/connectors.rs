@@ -7,7 +7,7 @@ use std::net::SocketAddrV4;
 use hydrascale_policy::{APP_CONNECTORS, Application, Engine};
 use hydrascale_state::{Availability, Change, Node, State};
 use hydrascale_types::tailcfg::{CapMap, Resolver};
-use hydrascale_types::{NodeId, Timestamp};
+use hydrascale_types::{NodeId, RegionId, Timestamp};
 
 /// Maximum number of resolvers per application: a client sends each query to all of them.
 const RESOLVERS_MAX: usize = 4;
@@ -21,6 +21,8 @@ struct Connector {
     peer_api: SocketAddrV4,
     tags: Vec<String>,
     availability: Availability,
+    /// `None` while regional routing is off.
+    region: Option<RegionId>,
 }
 
 impl Connector {
@@ -41,6 +43,7 @@ impl Connector {
             peer_api: SocketAddrV4::new(node.ipv4?, port),
             tags: node.tags.clone(),
             availability: state.availability(node.id),
+            region: state.routing_region(node.id),
         })
     }
 
@@ -63,7 +66,7 @@ impl Connectors {
 
     /// Returns the connectors of the state after a change.
     pub(super) fn follow(&self, state: &State, engine: &Engine, change: &Change) -> Self {
-        if change.policy || change.signatures || !change.users.is_empty() {
+        if change.policy || change.settings || change.signatures || !change.users.is_empty() {
             return Self::of(state, engine);
         }
         let mut next = self.clone();
@@ -102,6 +105,7 @@ impl Connectors {
     /// the queries of its peers to another connector, and that one back.
     pub(super) fn dns_routes(
         &self,
+        state: &State,
         engine: &Engine,
         viewer: NodeId,
     ) -> BTreeMap<String, Vec<Resolver>> {
@@ -115,7 +119,8 @@ impl Connectors {
             .filter(|(id, _)| engine.may_query(viewer, **id))
             .map(|(_, connector)| connector)
             .collect();
-        usable.sort_by_key(|connector| connector.availability);
+        let region = state.routing_region(viewer);
+        usable.sort_by_key(|connector| (connector.availability, connector.region != region));
         let refuses = |connector: &Connector| connector.availability == Availability::ShieldsUp;
         for app in applications(&engine.attributes(viewer)) {
             let serving = usable.iter().filter(|connector| app.is_served_by(&connector.tags));

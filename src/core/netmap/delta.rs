@@ -103,6 +103,7 @@ impl Delta {
         // The effect of a new expiry depends on the other peers of a viewer.
         let is_simple = change.nodes.len() <= SEEN_NODES_MAX
             && Arc::ptr_eq(&before.services, &after.services)
+            && before.has_same_regional_routes(&after)
             && !change.nodes.iter().any(|(id, node_change)| node_change.expiry || is_router(id));
         Self {
             groups_by_seen: is_only_of_peers && is_simple,

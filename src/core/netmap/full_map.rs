@@ -53,7 +53,8 @@ pub struct FullMapBuilder {
 pub struct Page {
     /// Class of the viewers that can use the same routes; `None` if these peers have no routes.
     route_class: Option<u64>,
-    /// Placement of the viewers; `None` if none of these peers hosts a service.
+    /// Placement of the viewers; `None` if none of these peers hosts a service or is a regional
+    /// router.
     placement: Option<Placement>,
     encoding: Encoding,
     is_first: bool,
@@ -114,13 +115,18 @@ impl FullMapBuilder {
             (page, is_split.then_some(place / small_page_ids))
         };
         let is_host = |node: &&Node| self.input.services.has_host(node.id);
+        let regional = self.input.regional();
+        let has_regional_router = |nodes: &[&Node]| {
+            !regional.is_empty() && nodes.iter().any(|node| regional.has_router(node.id))
+        };
         let has_routes =
             |node: &&Node| self.routers.binary_search(&node.id).is_ok() || is_host(node);
         let pages = peers.chunk_by(|one, next| number(one) == number(next)).zip(0..).map(
             |(nodes, position)| {
                 let page = Page {
                     route_class: nodes.iter().any(has_routes).then_some(class),
-                    placement: nodes.iter().any(is_host).then_some(placement),
+                    placement: (nodes.iter().any(is_host) || has_regional_router(nodes))
+                        .then_some(placement),
                     encoding,
                     is_first: position == 0,
                     nodes: nodes.iter().map(|node| node.id).collect(),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hydrascale_policy::Engine;
-use hydrascale_state::{Change, Node, RouteTable, State};
+use hydrascale_state::{Change, Node, RegionalRoutes, RouteTable, State};
 use hydrascale_types::tailcfg::{self, CapMap, DerpMap, FilterRule, SshPolicy, SshRule};
 use hydrascale_types::{NodeId, Timestamp};
 use ipnet::IpNet;
@@ -59,7 +59,7 @@ impl NetmapInput {
     /// routes moved, and a new DERP map.
     pub fn follow(&self, index: u64, state: Arc<State>, mut change: Change) -> (Self, Change) {
         let mut routes = Arc::clone(&self.routes);
-        if RouteTable::concerns(&change) {
+        if RouteTable::concerns(&state, &change) {
             Arc::make_mut(&mut routes).follow(&state, &mut change);
         }
         let engine = self.engine.follow(&state, &change);
@@ -116,7 +116,7 @@ impl NetmapInput {
         let profiles = profiles_of(&self.state, &self.engine, viewer);
         let mut dns = dns_config(config, &self.state, viewer, attributes, &profiles, now);
         if let Some(routes) = &mut dns.routes {
-            routes.extend(self.connectors.dns_routes(&self.engine, viewer.id));
+            routes.extend(self.connectors.dns_routes(&self.state, &self.engine, viewer.id));
         }
         if viewer.has_access(now) {
             let known = self.engine.services_known_to(viewer.id);
@@ -156,14 +156,19 @@ impl NetmapInput {
         SshPolicy { rules: placeholder.into_iter().collect() }
     }
 
-    /// Returns the subnet routes for which the node is primary, sorted.
+    /// Returns the subnet routes for which the node is primary in some region, sorted.
     pub(super) fn primary(&self, id: NodeId) -> &[IpNet] {
         self.routes.primary(id)
     }
 
+    /// Returns the routes that depend on the region of the viewer.
+    pub(super) fn regional(&self) -> &Arc<RegionalRoutes> {
+        self.routes.regional()
+    }
+
     /// Returns the routes that a viewer can use through a peer, including the addresses of services.
     pub(super) fn routes(&self, viewer: NodeId, peer: NodeId) -> BTreeSet<IpNet> {
-        let mut routes = self.engine.routes(viewer, peer, self.primary(peer));
+        let mut routes = self.subnet_routes(viewer, peer);
         routes.extend(self.service_routes(viewer, peer));
         routes
     }

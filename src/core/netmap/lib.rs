@@ -21,6 +21,7 @@ mod narrowing;
 mod node;
 mod plan;
 mod profile;
+mod regional_routes;
 mod rust_client;
 mod self_description;
 mod service_routes;

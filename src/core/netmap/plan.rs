@@ -56,6 +56,7 @@ impl DeltaPlan {
             .map(|difference| VisiblePeersDiff::of(before, after, difference, viewer))
             .unwrap_or_default();
         visible.changed.extend(before.moved_hosts(after, viewer));
+        visible.changed.extend(before.moved_routers(after, viewer));
         let is_new = |id: &&NodeId| change.nodes.get(*id).is_some_and(|change| change.added);
         let new = visible.added.iter().filter(is_new).count();
         let by_policy = visible.added.len() - new + visible.changed.len();

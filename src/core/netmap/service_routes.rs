@@ -17,7 +17,7 @@ use super::NetmapInput;
 /// same hosts, so they can share their messages.
 const SLOTS: u64 = 64;
 
-/// All that the choice of hosts needs to know about a viewer.
+/// All that the choice of hosts and routers needs to know about a viewer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Placement {
     slot: u64,
@@ -150,10 +150,12 @@ const fn mix(mut value: u64) -> u64 {
 }
 
 impl NetmapInput {
-    /// Returns the placement of a viewer; it is equal for all viewers if no service has a host.
+    /// Returns the placement of a viewer; it is equal for all viewers if no service has a host and
+    /// no route is regional.
     pub(super) fn placement(&self, viewer: NodeId) -> Placement {
         if self.services.by_host.is_empty() {
-            return Placement::default();
+            let region = self.state.routing_region(viewer).filter(|_| !self.regional().is_empty());
+            return Placement { region, ..Placement::default() };
         }
         let node = self.state.node(viewer);
         Placement {

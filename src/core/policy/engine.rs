@@ -20,6 +20,7 @@ use super::funnel::Funnel;
 use super::login::LoginDecision;
 use super::node_table::NodeTable;
 use super::plan::Plan;
+use super::routing::ChooseRouter;
 use super::services::HostedService;
 use super::visibility::{Class, ClassInput, Classes};
 use super::{attributes, filter, login, routing};
@@ -281,19 +282,23 @@ impl Engine {
     /// Returns the routes of a peer that a viewer gets beside the peer's addresses
     /// (`tailcfg.Node.AllowedIPs`), sorted; `primary` are those for which the peer is the primary.
     pub fn routes(&self, viewer: NodeId, peer: NodeId, primary: &[IpNet]) -> BTreeSet<IpNet> {
-        let indexes = self.table.index(viewer).zip(self.table.index(peer));
-        indexes.map_or_else(BTreeSet::new, |(viewer, peer)| self.routes_at(viewer, peer, primary))
+        self.routes_choosing(viewer, peer, primary, None)
     }
 
-    pub(super) fn routes_at(
+    /// Like [`Self::routes`], with a function that chooses among the routers of a grant with `via`.
+    pub fn routes_choosing(
         &self,
-        viewer: usize,
-        peer: usize,
+        viewer: NodeId,
+        peer: NodeId,
         primary: &[IpNet],
+        choose: Option<ChooseRouter<'_>>,
     ) -> BTreeSet<IpNet> {
+        let Some((viewer, peer)) = self.table.index(viewer).zip(self.table.index(peer)) else {
+            return BTreeSet::new();
+        };
         let nothing = Class::default();
         let class = self.classes.class(viewer).map_or(&nothing, |class| class);
-        routing::routes_of(self.class_input(), viewer, peer, primary, class)
+        routing::routes_of(self.class_input(), viewer, peer, primary, class, choose)
     }
 
     /// Decides an SSH login from one node at another as this local user.

@@ -61,6 +61,7 @@ pub use self::permissions::Permissions;
 pub use self::posture::{Comparison, Condition, Literal, Posture, built_in_attributes};
 pub use self::references::references;
 pub use self::requestable::{InvalidParty, user_of_party};
+pub use self::routing::ChooseRouter;
 pub use self::selector::owner::Owner;
 pub use self::selector::{Autogroup, LocatedSelector, Role, Selector};
 pub use self::services::{HostApproval, HostedService};

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use hydrascale_types::NodeId;
 use ipnet::IpNet;
 
 use super::node_table::NodeTable;
@@ -10,15 +11,19 @@ use super::visibility::{Class, ClassInput};
 use crate::node_table::policy_node::PolicyNode;
 use crate::selector::resolved_terms::ResolvedTerms;
 
+/// Chooses a viewer's router among equally healthy ones, which are in the order of preference.
+pub type ChooseRouter<'a> = &'a dyn Fn(&[NodeId]) -> Option<NodeId>;
+
 /// Returns the routes of a peer beside its addresses: those to destinations that the viewer may
 /// reach, changed by grants with `via`. `primary` are the routes for which the peer is the primary
-/// of the tailnet, `class` is the viewer's.
+/// of the viewer, `class` is the viewer's.
 pub(super) fn routes_of(
     input: ClassInput<'_>,
     viewer: usize,
     peer: usize,
     primary: &[IpNet],
     class: &Class,
+    choose: Option<ChooseRouter<'_>>,
 ) -> BTreeSet<IpNet> {
     let table = input.table;
     let (Some(own), Some(other)) = (table.node(viewer), table.node(peer)) else {
@@ -27,7 +32,7 @@ pub(super) fn routes_of(
     if !other.has_routes() {
         return BTreeSet::new();
     }
-    let via_routes = ViaRoutes::of(input, viewer, peer, other);
+    let via_routes = ViaRoutes::of(input, viewer, other, choose);
     let visible = |route: &IpNet| {
         let number = table.approved_routes.number(route);
         number.is_some_and(|number| class.routes.contains(number))
@@ -54,7 +59,12 @@ struct ViaRoutes {
 }
 
 impl ViaRoutes {
-    fn of(input: ClassInput<'_>, viewer: usize, peer: usize, other: &PolicyNode) -> Self {
+    fn of(
+        input: ClassInput<'_>,
+        viewer: usize,
+        other: &PolicyNode,
+        choose: Option<ChooseRouter<'_>>,
+    ) -> Self {
         let mut via_routes = Self::default();
         if !input.plan.has_via {
             return via_routes;
@@ -74,7 +84,9 @@ impl ViaRoutes {
             for route in routes {
                 // Clients choose among exit nodes themselves. One whose choice loses its default
                 // routes sends its traffic directly.
-                if route.prefix_len() == 0 || selected_router(grant, table, &route) == Some(peer) {
+                if route.prefix_len() == 0
+                    || selected_router(grant, table, &route, choose) == Some(other.id)
+                {
                     via_routes.include.insert(route);
                 } else {
                     via_routes.exclude.insert(route);
@@ -111,14 +123,25 @@ fn matching_routes(
 }
 
 /// Returns the router that is used for a subnet route. Of the routers with a tag of the grant, it is the
-/// first with the best rank.
-fn selected_router(grant: &ViaRouting, table: &NodeTable, route: &IpNet) -> Option<usize> {
+/// first with the best rank, or the choice among the healthiest.
+fn selected_router(
+    grant: &ViaRouting,
+    table: &NodeTable,
+    route: &IpNet,
+    choose: Option<ChooseRouter<'_>>,
+) -> Option<NodeId> {
     let nodes = table
         .approved_routes
         .nodes_with(route)
         .iter()
         .filter_map(|index| Some((*index, table.node(*index)?)));
     let candidates = nodes.filter(|(_, node)| node.has_tag(&grant.via));
-    let best = candidates.min_by_key(|(index, node)| (node.rank, *index));
-    best.map(|(index, _)| index)
+    let (_, best) = candidates.clone().min_by_key(|(index, node)| (node.rank, *index))?;
+    let Some(choose) = choose else {
+        return Some(best.id);
+    };
+    let mut healthiest =
+        Vec::from_iter(candidates.filter(|(_, node)| node.rank.health() == best.rank.health()));
+    healthiest.sort_by_key(|(index, node)| (node.rank, *index));
+    choose(&Vec::from_iter(healthiest.iter().map(|(_, node)| node.id)))
 }

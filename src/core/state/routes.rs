@@ -3,5 +3,6 @@
 pub(crate) mod apply;
 pub(crate) mod learned;
 pub(crate) mod overlap;
+pub(crate) mod regional;
 pub(crate) mod routers;
 pub(crate) mod table;

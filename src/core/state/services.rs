@@ -142,6 +142,7 @@ impl Services {
 
     /// Returns the relay region by which a node is matched with hosts: its first home region since
     /// it came online. Otherwise the failure of a relay would move connections to other hosts.
+    /// With regional routing it also selects routers, and is kept only if its relay is out of service.
     pub fn region_of(&self, node: &Node) -> Option<RegionId> {
         self.regions.get(&node.id).map(|row| row.region).or(node.home_derp)
     }

@@ -111,7 +111,14 @@ fn primary_routes(state: &State) -> BTreeMap<String, NodeId> {
     let table = RouteTable::of(state);
     let mut routes = BTreeMap::new();
     for node in state.nodes().filter(|node| state.is_connected(node)) {
-        routes.extend(table.primary(node.id).iter().map(|route| (route.to_string(), node.id)));
+        let is_for_all = |route: &&_| !table.regional().prefers_other(None, **route, node.id);
+        routes.extend(
+            table
+                .primary(node.id)
+                .iter()
+                .filter(is_for_all)
+                .map(|route| (route.to_string(), node.id)),
+        );
     }
     routes
 }

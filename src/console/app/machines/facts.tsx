@@ -143,7 +143,7 @@ export function OwnRoutes({ machine, all }: Props & { all: Machine[] }) {
     Route: ({ route }: Offer) => routeName(route),
     State: ({ role }: Offer) => <Badge tone={ROLE_TONES[role]}>{role}</Badge>,
     'Primary router': ({ route }: Offer) => {
-      const primary = primaryOf(route, all);
+      const primary = primaryOf(route, [machine, ...all]);
       return !isExitRoute(route) && (primary ? <MachineLink machine={primary} /> : <span class="quiet">None</span>);
     },
   };

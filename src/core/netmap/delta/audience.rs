@@ -84,7 +84,7 @@ impl Delta {
     }
 
     /// Returns the nodes of which peers may get other fields, another owner's profile, other addresses of
-    /// services, or other DNS routes.
+    /// services, other regional routes, or other DNS routes.
     fn nodes_that_differ_for_peers(&self) -> BTreeSet<NodeId> {
         let (before, after, change) = (&self.before, &self.after, &self.change);
         let changed = change
@@ -95,6 +95,9 @@ impl Delta {
         nodes.extend(self.nodes_of(&change.users));
         if change.policy || before.connectors != after.connectors {
             nodes.extend(before.connectors.nodes().chain(after.connectors.nodes()));
+        }
+        if !before.has_same_regional_routes(after) {
+            nodes.extend(before.regional().routers().chain(after.regional().routers()));
         }
         if change.services || !Arc::ptr_eq(&before.services, &after.services) {
             nodes.extend(before.services.hosts().chain(after.services.hosts()));

@@ -10,6 +10,7 @@ use super::delivery::reported_exit_node;
 use super::report::{Answer, EndReport, PairReport, RouterReport, Verdict};
 use super::steps::steps;
 use super::way::{Carrier, Offer, Way};
+use crate::NetmapInput;
 
 /// Systems whose clients use subnet routes by default (`ipn.Prefs.DefaultRouteAll`).
 const ACCEPT_ROUTES: [&str; 4] = ["android", "iOS", "macOS", "windows"];
@@ -21,7 +22,7 @@ impl Answer {
         let allowed = !way.reached.is_empty();
         let steps = steps(way, &finding, is_only);
         let routers = Truncated::of(way.offers.iter().enumerate(), |(number, offer)| {
-            RouterReport::of(offer, number == 0 && way.gets_route(offer), &input.state)
+            RouterReport::of(offer, number == 0 && way.gets_route(offer), input)
         });
         let nodes = way.src.node.zip(way.dst.node);
         Self {
@@ -104,8 +105,14 @@ impl EndReport {
 }
 
 impl RouterReport {
-    fn of(offer: &Offer<'_>, is_routed: bool, state: &State) -> Self {
+    fn of(offer: &Offer<'_>, is_routed: bool, input: &NetmapInput) -> Self {
+        let state = &input.state;
         let id = offer.node.id;
+        let is_regional = input.regional().has_router(id)
+            && state
+                .carried_by(offer.route)
+                .iter()
+                .any(|prefix| input.primary(id).contains(prefix));
         let is_standby = !offer.is_exit() && state.primary_router(offer.route) != Some(id);
         let status = match state.availability(id) {
             _ if !offer.is_advertised => "not advertised",
@@ -116,6 +123,10 @@ impl RouterReport {
             Availability::ShieldsUp => "shields up",
             Availability::Offline => "offline",
             Availability::Failing => "does not answer probes",
+            Availability::Healthy if !is_routed && state.router_rank(id).health().1.is_some() => {
+                "failed recently"
+            }
+            Availability::Healthy if is_regional && !is_routed => "primary of its region",
             Availability::Healthy if is_standby && !is_routed => "not primary",
             Availability::Healthy => "ready",
         };
@@ -169,6 +180,11 @@ fn notes(way: &Way<'_>, is_only: bool) -> Vec<String> {
         (
             way.src.node.is_none(),
             "the source is not a node of the tailnet: its own routes must lead to its router",
+        ),
+        (
+            way.src.node.is_none()
+                && sender.is_some_and(|sender| way.context.input.regional().has_router(sender.id)),
+            "regional routing is on: the destination drops packets from the other routers of the source",
         ),
         (
             way.connection.is_icmp(),

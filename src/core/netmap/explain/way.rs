@@ -65,7 +65,7 @@ impl<'a> Way<'a> {
             reached: Vec::new(),
         };
         if let Carrier::Router(address, offer) = &mut way.sender {
-            *offer = primary_offer(context, *address);
+            *offer = primary_offer(context, *address, way.receiver);
         }
         if let Carrier::Router(address, _) = way.receiver {
             way.offers = offers(context, address);
@@ -258,12 +258,34 @@ fn offers(context: NodeContext<'_>, address: IpAddr) -> Vec<Offer<'_>> {
 }
 
 /// Returns the subnet route by which packets from an address enter the tailnet, or the best
-/// candidate.
-fn primary_offer(context: NodeContext<'_>, address: IpAddr) -> Option<Offer<'_>> {
+/// candidate. Of several regional primaries, a receiver accepts packets only from its own.
+fn primary_offer<'a>(
+    context: NodeContext<'a>,
+    address: IpAddr,
+    receiver: Carrier<'_>,
+) -> Option<Offer<'a>> {
+    let is_accepted = |sender: &Node| {
+        let receiver = match receiver {
+            Carrier::Own(node) => Some(node),
+            Carrier::Router(dst, _) => context.next_hop(sender, dst, None).map(|hop| hop.node),
+            Carrier::Host(service, _) => {
+                let mut addresses = service.addresses.iter();
+                addresses.find_map(|dst| context.next_hop(sender, *dst, None)).map(|hop| hop.node)
+            }
+        };
+        let back = receiver.and_then(|node| context.next_hop(node, address, None));
+        back.is_some_and(|back| back.node.id == sender.id)
+    };
+    let is_regional = context.input.state.routes_regionally();
     let subnets = offers(context, address).into_iter();
     subnets.filter(|offer| !offer.is_exit()).min_by_key(|offer| {
         let is_primary = context.input.state.primary_router(offer.route) == Some(offer.node.id);
-        let flaws = [!is_primary, !offer.is_advertised, !offer.is_approved];
+        let flaws = [
+            is_regional && !is_accepted(offer.node),
+            !is_primary,
+            !offer.is_advertised,
+            !offer.is_approved,
+        ];
         (flaws, Reverse(offer.route.prefix_len()))
     })
 }

@@ -8,6 +8,7 @@ use hydrascale_state::testing::{endpoints, key, op};
 use hydrascale_types::tailcfg::{MapResponse, Node};
 use hydrascale_types::{NodeId, RegionId};
 use proptest::prelude::*;
+use serde_json::json;
 
 use super::dns_profiles::profile;
 use crate::testing::client::Client;
@@ -343,6 +344,18 @@ fn change_service(net: &mut Netmaps, id: NodeId, variant: u8) {
     }
 }
 
+fn change_routing(net: &mut Netmaps, id: NodeId, variant: u8) {
+    match variant {
+        0..3 => drop(net.apply(op::report_home(id.0, 900 + u32::from(variant)))),
+        3 | 4 => net.probe(id, variant == 3),
+        5 => drop(net.apply(op::set_router_priority(id.0, 1))),
+        _ => {
+            let net_info = json!({"DERPLatency": {"902-v4": variant}});
+            net.report(id, &json!({"RoutableIPs": ROUTES, "NetInfo": net_info}).to_string());
+        }
+    }
+}
+
 const DNS_VARIANTS: u8 = 10;
 
 fn change_dns(net: &mut Netmaps, id: NodeId, variant: u8) {
@@ -501,6 +514,28 @@ proptest! {
         }
         for event in [Event::Flush, Event::Stream { device: 3 }].iter().chain(&events) {
             viewers.handle(event);
+            viewers.flush();
+        }
+    }
+
+    #[test]
+    fn deltas_lead_to_a_fresh_full_map_with_regional_routing(
+        policy in 0..POLICIES.len(),
+        steps in prop::collection::vec((event(), 1..5_u8, 0..8_u8), 1..15),
+    ) {
+        let mut viewers = Viewers::new();
+        viewers.net.ok(op::change_setting("node.routes.regional", Some(1)));
+        viewers.handle(&Event::Policy { variant: policy });
+        for device in [3, 4] {
+            viewers.handle(&Event::Register { device, node_key: 0, by_bob: false });
+            viewers.handle(&Event::Tags { device: device - 2, tagged: true });
+            viewers.handle(&Event::Home { device: device - 2, region: 897 + u32::from(device) });
+            viewers.flush();
+            viewers.handle(&Event::Stream { device });
+        }
+        for (event, device, variant) in steps {
+            viewers.handle(&event);
+            change_routing(&mut viewers.net, viewers.devices[&device], variant);
             viewers.flush();
         }
     }

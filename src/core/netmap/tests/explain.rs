@@ -5,6 +5,7 @@ mod oracle;
 
 use hydrascale_policy::explain::Question;
 use hydrascale_proto::state::v1 as pb;
+use hydrascale_state::testing::op;
 use hydrascale_types::NodeId;
 use ipnet::IpNet;
 use serde_json::{Value, json};
@@ -42,6 +43,26 @@ fn a_route_that_waits_for_approval_is_blamed_and_not_the_rule_or_an_exit_node() 
     });
     assert_eq!(json!(answer.steps[3].problem), problem);
     assert_eq!(answer.obstacle, Some(3));
+}
+
+#[test]
+fn both_directions_lead_through_the_router_in_the_region_of_the_client() {
+    let mut case = allowing(&[SUBNET]);
+    case.grants.push(json!({"src": [SUBNET], "dst": ["alice@"], "ip": ["*"]}));
+    offer(&mut case, 2, &[SUBNET]);
+    offer(&mut case, 3, &[SUBNET]);
+    let mut net = case.build();
+    net.ok(op::change_setting("node.routes.regional", Some(1)));
+    net.ok(op::report_home(3, 900));
+    net.ok(op::report_home(4, 901));
+    for (home, router) in [(900, "3"), (901, "4")] {
+        net.ok(op::report_home(1, home));
+        net.take_delta();
+        let routers = json!(answer(&net, "laptop", "10.20.1.9:631").routers);
+        assert_eq!(routers[0]["id"], router);
+        assert_eq!(routers[1]["status"], "primary of its region");
+        assert_eq!(answer(&net, "10.20.1.9", "laptop:22").verdict, Verdict::Allowed);
+    }
 }
 
 #[test]

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::routers::{SUBNET, VIA};
 use crate::testing::client::Client;
 use crate::testing::{Netmaps, frames_for, full_map};
-use crate::{DeltaFrames, Encoding};
+use crate::{DeltaFrames, Encoding, FullMapBuilder};
 
 const A: u32 = 900;
 const B: u32 = 901;
@@ -42,6 +42,78 @@ fn the_preferred_router_takes_its_route_back_after_a_minute_without_a_failure() 
     }
 }
 
+#[test]
+fn clients_use_the_router_of_their_region_or_else_the_nearest_one() {
+    for policy in ["", VIA] {
+        let mut sites = Sites::new(policy);
+        let [at_c, at_a] = [C, A].map(|region| sites.add_router(region));
+        assert_eq!(sites.routers(), [at_c; 3]);
+        sites.set_regional(true);
+        assert_eq!(sites.routers(), [at_a, at_a, at_c]);
+        let preferred = sites.add_router(C);
+        assert_eq!(sites.routers(), [at_a, at_a, at_c]);
+        sites.net.ok(op::set_router_priority(preferred.0, 1));
+        assert_eq!(sites.routers(), [at_a, at_a, preferred]);
+        for answers in [false, true] {
+            sites.net.probe(at_a, answers);
+            assert_eq!(sites.routers(), [preferred; 3]);
+        }
+        sites.net.tick_after(MINUTE_MS);
+        assert_eq!(sites.routers(), [at_a, at_a, preferred]);
+        sites.set_regional(false);
+        assert_eq!(sites.routers(), [preferred; 3]);
+    }
+}
+
+#[test]
+fn a_new_home_moves_a_client_unless_its_relay_is_out_of_service() {
+    let mut sites = Sites::new("");
+    sites.set_regional(true);
+    let [at_a, at_c] = [A, C].map(|region| sites.add_router(region));
+    sites.net.stop_replica(3);
+    sites.net.ok(op::report_home(3, A));
+    sites.net.ok(op::report_home(at_c.0, B));
+    assert_eq!(sites.routers(), [at_a, at_a, at_c]);
+    sites.net.start_replica(3);
+    for id in [3, at_c.0] {
+        sites.net.ok(op::report_home(id, C));
+        assert_eq!(sites.routers(), [at_a, at_a, at_c]);
+    }
+    sites.net.ok(op::report_home(3, A));
+    assert_eq!(sites.routers(), [at_a; 3]);
+}
+
+#[test]
+fn a_false_home_gains_nothing_without_approval_or_against_via_or_a_priority() {
+    let mut sites = Sites::new(VIA);
+    sites.set_regional(true);
+    let latencies = json!({"900-v4": 0, "901-v4": -1, "902-v4": 1e300, "x": 0});
+    let liar = sites.add_node(&json!({"RoutableIPs": [SUBNET], "NetInfo": {"PreferredDERP": C, "DERPLatency": latencies}}));
+    let honest = sites.add_router(A);
+    assert_eq!(sites.routers(), [honest; 3]);
+    sites.net.set_routes(liar, &[SUBNET]);
+    assert_eq!(sites.routers(), [honest; 3]);
+    sites.net.tag(liar, &["tag:router"]);
+    assert_eq!(sites.routers(), [honest, honest, liar]);
+    sites.net.ok(op::set_router_priority(honest.0, 1));
+    sites.net.ok(op::report_home(liar.0, A));
+    assert_eq!(sites.routers(), [honest; 3]);
+}
+
+#[test]
+fn viewers_in_different_regions_do_not_share_a_page_with_a_regional_router() {
+    let mut sites = Sites::new("");
+    let routers = [A, C].map(|region| sites.add_router(region));
+    for is_on in [false, true] {
+        sites.set_regional(is_on);
+        sites.net.take_delta();
+        let builder = FullMapBuilder::new(sites.net.netmap_input(), sites.net.now).with_page_ids(4);
+        let node = |id| &**sites.net.state.node(id).unwrap();
+        let pages = |viewer| builder.pages(node(NodeId(viewer)), &routers.map(node), Encoding::Raw);
+        assert_eq!(pages(1) != pages(3), is_on);
+    }
+}
+
 /// Three regions with one client each.
 struct Sites {
     net: Netmaps,
@@ -57,6 +129,10 @@ impl Sites {
         sites.net.take_delta();
         sites.clients = viewers.map(|id| (id, new_client(&sites.net, id))).into();
         sites
+    }
+
+    fn set_regional(&mut self, is_on: bool) {
+        self.net.ok(op::change_setting("node.routes.regional", Some(is_on.into())));
     }
 
     fn add_node(&mut self, hostinfo: &Value) -> NodeId {

@@ -120,6 +120,12 @@ impl State {
         replica.and_then(|id| self.replicas.get(id)).is_some_and(|replica| replica.relay.is_none())
     }
 
+    /// Returns true if nodes leave the region because its relay has failed or is under maintenance.
+    pub(crate) fn is_region_out_of_service(&self, region: RegionId) -> bool {
+        let replica = self.index.replica_by_region.get(&region).and_then(|id| self.replica(*id));
+        replica.is_some_and(|replica| replica.relay_silent || is_avoided(replica))
+    }
+
     fn region(&self, replica: &Replica, ring: &[&Replica]) -> Option<(RegionId, DerpRegion)> {
         let id = replica.region_id?;
         let retired =

@@ -134,7 +134,7 @@ impl State {
         let subnets = self.node(id).into_iter().flat_map(|node| node.subnets());
         let routers = BTreeSet::from_iter(subnets.flat_map(|prefix| self.routers_of(prefix)));
         let mut nodes = routers.into_iter().filter_map(|router| self.node(router));
-        nodes.any(|node| node.router_priority() > 0)
+        nodes.any(|node| self.routes_regionally() || node.router_priority() > 0)
     }
 
     /// Returns what a node offers to its peers in vain because its shields are up, such as "a subnet

@@ -2,16 +2,18 @@
 //! every node that offers them: clients choose one.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use hydrascale_types::NodeId;
 use ipnet::IpNet;
 
-use crate::{Change, Node, NodeChange, State};
+use crate::{Change, Node, NodeChange, RegionalRoutes, State};
 
 /// Prefixes that the primary subnet routes of each node carry, for one state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RouteTable {
     primary: BTreeMap<NodeId, Vec<IpNet>>,
+    regional: Arc<RegionalRoutes>,
 }
 
 impl RouteTable {
@@ -25,16 +27,27 @@ impl RouteTable {
             }
         }
         let mut primary: BTreeMap<NodeId, Vec<IpNet>> = BTreeMap::new();
-        for (prefix, id) in routers {
-            primary.entry(id).or_default().push(prefix);
+        let regional = Arc::new(RegionalRoutes::of(state));
+        for (prefix, only) in routers {
+            let alone = [only];
+            for id in regional.primaries.get(&prefix).map_or(alone.as_slice(), Vec::as_slice) {
+                primary.entry(*id).or_default().push(prefix);
+            }
         }
-        Self { primary }
+        Self { primary, regional }
     }
 
     /// Returns true if a change can move a route to another node.
-    pub fn concerns(change: &Change) -> bool {
+    pub fn concerns(state: &State, change: &Change) -> bool {
         let moves = |node: &NodeChange| node.added || node.removed || node.routes || node.online;
-        change.nodes.values().any(moves)
+        let is_router =
+            |id: &NodeId| state.node(*id).is_some_and(|node| node.subnets().next().is_some());
+        let relocates = |(id, node): (&NodeId, &NodeChange)| {
+            (node.home_derp || node.hostinfo || node.details || node.expiry) && is_router(id)
+        };
+        change.settings
+            || change.nodes.values().any(moves)
+            || state.routes_regionally() && change.nodes.iter().any(relocates)
     }
 
     /// Updates the table to the state after a change, and adds the nodes whose routes moved to the
@@ -46,7 +59,15 @@ impl RouteTable {
                 change.nodes.entry(id).or_default().routes = true;
             }
         }
-        *self = next;
+        self.primary = next.primary;
+        if self.regional != next.regional {
+            self.regional = next.regional;
+        }
+    }
+
+    /// Returns the routes that depend on the viewer's region; the same `Arc` while they are equal.
+    pub const fn regional(&self) -> &Arc<RegionalRoutes> {
+        &self.regional
     }
 
     /// Returns the nodes that have other routes in the other table, some of them twice.
@@ -55,7 +76,7 @@ impl RouteTable {
         ids.filter(move |id| self.primary(*id) != other.primary(*id))
     }
 
-    /// Returns the subnet routes for which the node is primary, sorted.
+    /// Returns the subnet routes for which the node is primary in some region, sorted.
     pub fn primary(&self, id: NodeId) -> &[IpNet] {
         self.primary.get(&id).map_or(&[], Vec::as_slice)
     }

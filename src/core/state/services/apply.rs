@@ -181,6 +181,9 @@ impl Txn<'_> {
     /// Follows a change of a node: an approval belongs to the node's tags, and the first home region
     /// is kept while the node is online.
     pub(crate) fn follow_service_node(&mut self, old: &Node, new: &Node) {
+        if old.home_derp != new.home_derp && self.state.routes_regionally() {
+            self.follow_home(old, new);
+        }
         if self.state.services.is_empty() {
             return;
         }
@@ -188,10 +191,24 @@ impl Txn<'_> {
             self.delete_decisions(new.id, |approved| approved);
         }
         if let Some(first) = old.home_derp.filter(|region| Some(*region) != new.home_derp)
+            && !self.state.routes_regionally()
             && self.state.is_online(new.id)
             && !self.state.services.regions.contains_key(&new.id)
         {
             self.put(ServiceRegion { node_id: new.id, region: first });
+        }
+    }
+
+    /// Moves a node to the region of its new home, unless it only avoids a relay that is out of service.
+    fn follow_home(&mut self, old: &Node, new: &Node) {
+        let kept = self.state.services.region_of(old).filter(|region| {
+            Some(*region) != new.home_derp
+                && self.state.is_online(new.id)
+                && self.state.is_region_out_of_service(*region)
+        });
+        match kept {
+            Some(region) => self.put(ServiceRegion { node_id: new.id, region }),
+            None => self.delete_service_region(new.id),
         }
     }
 

@@ -72,6 +72,9 @@ settings! {
     /// Time offline after which any node is deleted; 0 means never.
     PruneAfter => prune_after: OptionalPeriod(PRUNE_AFTER_MIN) = None,
         "node.prune_after", DevicesScope, Free, MIN;
+    /// Clients use the nearest router of a subnet, instead of one primary router for all.
+    RegionalRouting => regional_routing: Switch = false,
+        "node.routes.regional", SettingsScope, Free, LEVEL_0_2;
     /// Maximum number of nodes per pre-auth key; 0 means no limit.
     NodesPerKey => nodes_per_key_max: Count = 0,
         "preauth_keys.max_nodes", SettingsScope, Maximum, MIN;
