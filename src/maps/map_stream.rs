@@ -57,7 +57,7 @@ use self::recorder::Recorder;
 use self::registry::Registry;
 pub use self::service_state::ServiceState;
 pub use self::stream::{MapKind, StreamRequest};
-use crate::c2n::C2n;
+use crate::c2n::{C2n, LocalProber};
 use hydrascale_cluster::Cluster;
 use hydrascale_net::clock::Clock;
 use hydrascale_net::reloadable::Reloadable;
@@ -162,6 +162,16 @@ impl MapStreams {
             tasks: Tasks::new("map streams", tasks),
         };
         Self { inner: Arc::new(inner) }
+    }
+
+    /// Returns the task that replaces failed routers in these streams while there is no quorum.
+    pub fn local_prober(&self) -> LocalProber {
+        let context = &self.inner.context;
+        LocalProber {
+            cluster: context.cluster.clone(),
+            c2n: Arc::clone(&context.c2n),
+            health: context.feed.router_health.clone(),
+        }
     }
 
     /// Streams a node's netmap into `sink` until the client or this replica ends the stream, or

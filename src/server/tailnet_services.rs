@@ -250,7 +250,16 @@ fn spawn_probes(
     let cluster = cluster.clone();
     let c2n = Arc::clone(streams.c2n());
     tasks.spawn(ServiceReporter { cluster: cluster.clone(), c2n: Arc::clone(&c2n) }.run());
+    let streams = streams.clone();
     tasks.spawn(config.run(move |config| {
-        Prober { cluster: cluster.clone(), c2n: Arc::clone(&c2n), config: *config }.run()
+        let of_leader =
+            Prober { cluster: cluster.clone(), c2n: Arc::clone(&c2n), config: *config }.run();
+        let local = streams.local_prober().run(config.enabled);
+        async move {
+            tokio::select! {
+                () = of_leader => {}
+                () = local => {}
+            }
+        }
     }));
 }

@@ -171,6 +171,31 @@ async fn a_silent_router_is_replaced_and_reported_and_only_changes_are_written()
 }
 
 #[tokio::test]
+async fn a_replica_without_a_quorum_replaces_a_silent_router_until_the_quorum_is_back() {
+    let (probes, [_silent, mut standby]) = Probes::start().await;
+    probes.leader.cluster.ok(op::change_setting("node.routes.regional", Some(1))).await;
+    let mut tasks = JoinSet::new();
+    tasks.spawn(probes.second.control.streams().local_prober().run(true));
+    for (has_quorum, routes) in [(false, json!([SUBNET])), (true, json!(null))] {
+        probes.leader.log.set_available(has_quorum);
+        probes.leader.log.advance(Duration::from_secs(5));
+        let is_told = async {
+            loop {
+                let message = standby.frames.next().await.unwrap();
+                if let Some(url) = message["PingRequest"]["URL"].as_str() {
+                    post(&standby.session, url.strip_prefix(SERVER_URL).unwrap(), "").await;
+                } else if message["Node"].is_object() && message["Node"]["PrimaryRoutes"] == routes
+                {
+                    return;
+                }
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(30), is_told).await.unwrap();
+        assert_eq!(probes.primary_and_failing(), (1, vec![]), "nothing is stored");
+    }
+}
+
+#[tokio::test]
 async fn the_primary_stays_if_all_fail_and_failures_end_with_the_probes() {
     let (mut probes, _routers) = Probes::start().await;
     probes.prober.round().await;

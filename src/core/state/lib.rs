@@ -82,6 +82,7 @@ pub use self::rights::authority::{Authority, is_owner_scope};
 pub use self::routes::learned::{LEARNED_DOMAINS_MAX, LearnedRoutes};
 pub use self::routes::overlap::{ROUTE_GAPS_MAX, RouteConflict, VIA_RANGE};
 pub use self::routes::regional::RegionalRoutes;
+pub use self::routes::routers::local::{LocalHealth, RouterVerdict};
 pub use self::routes::routers::{Availability, ROUTER_PRIORITY, RouterRank, parse_router_priority};
 pub use self::routes::table::{RouteTable, exit_routes};
 pub use self::services::{

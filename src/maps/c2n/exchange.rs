@@ -122,7 +122,7 @@ impl C2n {
         self.ask_at(self.cluster.replica_id(), node, line, wait).await
     }
 
-    async fn ask_at(
+    pub(super) async fn ask_at(
         &self,
         replica: ReplicaId,
         node: &Node,

@@ -10,7 +10,7 @@ use hydrascale_net::tasks::joined;
 use hydrascale_netmap::{Delta, NetmapConfig, NetmapInput};
 use hydrascale_proto::state::v1::UpdateNode;
 use hydrascale_runtime::timers::{coarse_deadline, next_tick};
-use hydrascale_state::{Change, State};
+use hydrascale_state::{Change, LocalHealth, State};
 use hydrascale_types::{NodeId, Timestamp};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, watch};
@@ -57,6 +57,8 @@ const ACCESS_CHECK_MIN: Duration = Duration::from_millis(10);
 
 /// Source of the items, the input and the service state for streams.
 pub(super) struct Feed {
+    /// Health of routers that replaces the committed one, while this replica has no quorum.
+    pub(super) router_health: watch::Sender<Arc<LocalHealth>>,
     subscribers: Arc<Subscribers>,
     input: watch::Receiver<Arc<NetmapInput>>,
     service: watch::Receiver<ServiceState>,
@@ -74,6 +76,7 @@ impl Feed {
         // Subscribes before the state is read, so that no later change is missed.
         let changes = cluster.subscribe();
         let (index, state) = cluster.changed();
+        let (router_health, health_changes) = watch::channel(Arc::default());
         let first = Arc::new(NetmapInput::of(index, Arc::clone(&state)));
         log_policy_error(&first);
         let (published, input) = watch::channel(Arc::clone(&first));
@@ -84,6 +87,8 @@ impl Feed {
             reports: Arc::default(),
             joins: None,
             input: first,
+            health: Arc::default(),
+            health_changes,
             published,
             subscribers: Arc::clone(&subscribers),
             checked_time: clock.now(),
@@ -96,7 +101,7 @@ impl Feed {
         let (sender, service) = watch::channel(ServiceState::Normal);
         tasks.spawn(watch_cluster(cluster.clone(), sender, report_sender));
         tasks.spawn(wake_on_change(service.clone(), Arc::clone(&subscribers)));
-        Self { subscribers, input, service }
+        Self { router_health, subscribers, input, service }
     }
 
     /// Subscribes to the items for a node that are sent from now on.
@@ -132,6 +137,9 @@ struct Batcher {
     reports: Reports,
     joins: Option<Joins>,
     input: Arc<NetmapInput>,
+    /// Health of routers that `input` contains.
+    health: Arc<LocalHealth>,
+    health_changes: watch::Receiver<Arc<LocalHealth>>,
     published: watch::Sender<Arc<NetmapInput>>,
     subscribers: Arc<Subscribers>,
     /// Cluster time at its last check.
@@ -194,6 +202,7 @@ impl Batcher {
                 }
                 () = sleep(access_ends_in.unwrap_or_default().max(ACCESS_CHECK_MIN)),
                     if access_ends_in.is_some() => {}
+                Ok(()) = self.health_changes.changed() => self.batch.is_urgent = true,
                 Ok(()) = config.changed() => self.batch.reset = true,
                 received = changes.recv() => if !self.take(received) {
                     return;
@@ -277,20 +286,33 @@ impl Batcher {
     /// concerns any. Returns true if an item was sent; `None` when the replica stops.
     async fn publish(&mut self, reports: Reports) -> Option<bool> {
         let (index, state) = self.committed.clone();
+        let health = Arc::clone(&self.health_changes.borrow_and_update());
+        let old_health = std::mem::replace(&mut self.health, Arc::clone(&health));
         let now = self.clock.now();
-        let is_same = index == self.input.index && Arc::ptr_eq(&reports, &self.reports);
+        let is_same = index == self.input.index
+            && health == old_health
+            && Arc::ptr_eq(&reports, &self.reports);
         if is_same && !self.batch.reset && !has_expired_access(&self.input, now) {
             return Some(false);
         }
         let reports = [std::mem::replace(&mut self.reports, Arc::clone(&reports)), reports];
-        let Batch { change, reset, .. } = std::mem::take(&mut self.batch);
+        let Batch { mut change, reset, .. } = std::mem::take(&mut self.batch);
         // Settings affect every message and change very rarely.
         let reset = reset || change.settings;
         let before = Arc::clone(&self.input);
         let nodes = change.nodes.len();
         let start = Instant::now();
         // On a blocking thread: a policy with many rules takes long, and heartbeats must not wait.
-        let compute = move || compute_delta(before, index, state, &reports, change, reset, now);
+        let compute = move || {
+            let state = match health.routers.is_empty() {
+                true => state,
+                false => Arc::new(state.with_local_health(&health)),
+            };
+            for health in [old_health, health] {
+                state.add_health_changes(&before.state, &health, &mut change);
+            }
+            compute_delta(before, index, state, &reports, change, reset, now)
+        };
         let (delta, reset) = joined(self.cpu.spawn(compute).await)?;
         self.metrics.batch(nodes, start.elapsed());
         if reset || delta.changes_duplicates() {
@@ -381,7 +403,7 @@ fn compute_delta(
     state = state.without_expired_access(now).map_or(state, Arc::new);
     let users = state.indexed_users().changed_since(before.state.indexed_users());
     change.users.extend(users);
-    let is_local = reset || !reported.is_empty() || has_expired_access(&before, now);
+    let is_local = reset || index == before.index || has_expired_access(&before, now);
     let (mut after, change) = match reset {
         true => (NetmapInput::of(index, state), change),
         false => before.follow(index, state, change),

@@ -4,6 +4,7 @@
 //! active subnet route one is primary, so that no two peers of a netmap have it.
 
 mod apply;
+pub(crate) mod local;
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

@@ -87,7 +87,7 @@ impl Txn<'_> {
     }
 
     /// Keeps the current primary unless another router has a better health or priority.
-    fn elect(&mut self, prefix: IpNet, current: Option<NodeId>) {
+    pub(super) fn elect(&mut self, prefix: IpNet, current: Option<NodeId>) {
         let state = &self.state;
         let elected = state.routers_of(prefix).min_by_key(|id| {
             let rank = state.router_rank(*id);
