@@ -5,6 +5,7 @@ mod leader;
 mod network;
 mod outage;
 mod raft;
+mod routers;
 
 use hydrascale_kit::Group;
 
