@@ -19,6 +19,7 @@ mod history;
 mod ids;
 mod monitor;
 mod operation;
+mod paths;
 pub mod revocation;
 mod routers;
 mod rows;

@@ -12,7 +12,7 @@ use crate::ids::Ids;
 use crate::violation::require;
 use crate::{
     Violation, access, accounts, address_pools, audit, batch, bounds, change, check_state,
-    creators, events, history, settings,
+    creators, events, history, paths, settings,
 };
 
 /// Command with its effect.
@@ -68,6 +68,7 @@ impl Monitor {
             access::check(operation, &mut found);
             accounts::check(operation, &mut found);
             address_pools::check(operation, &mut found);
+            paths::check(operation, &mut found);
             history::check(operation, &mut found);
             settings::check(operation, &mut found);
             self.absences.observe(operation, &mut found);

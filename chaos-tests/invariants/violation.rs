@@ -31,6 +31,8 @@ pub enum Invariant {
     Sequence,
     /// What has happened to a node or a key stays as it was, and does not lie in the future.
     History,
+    /// The paths of a node change only by a newer report with its key.
+    Paths,
     /// Only a node that is absent is pruned, or loses its name to a node that replaces it.
     Absence,
     /// Access on request starts by the decision of someone else, and ends on time.
@@ -57,6 +59,7 @@ impl fmt::Display for Invariant {
             Self::Pools => "address pools",
             Self::Sequence => "batch as a sequence",
             Self::History => "history",
+            Self::Paths => "order of paths",
             Self::Absence => "absence",
             Self::Access => "access on request",
             Self::Settings => "settings",

@@ -25,6 +25,7 @@ use super::error::{ProposeError, ReadError};
 use super::freshness::Freshness;
 use super::machine::Machine;
 use super::metrics::ClusterMetrics;
+use super::paths::{PathLinks, PathReports};
 use super::policy::PolicyReader;
 use super::proposals::Proposals;
 use super::soft::SoftState;
@@ -57,6 +58,7 @@ pub(super) struct Inner {
     change_rate: ChangeRate,
     cpu: CpuShare,
     soft: Arc<SoftState>,
+    paths: Arc<PathReports>,
     policy: PolicyReader,
     /// Background tasks; they end with the last handle.
     tasks: Tasks,
@@ -72,6 +74,7 @@ pub(super) struct ThisReplica {
     pub(super) stale_service: Arc<StaleService>,
     pub(super) hash_queue: HashQueue,
     pub(super) history: Arc<History>,
+    path_links: Arc<PathLinks>,
     pub(super) has_acme_settings: AtomicBool,
     pub(super) join_settings: OnceLock<JoinSettings>,
     own_config: Reloadable<pb::ConfigSummary>,
@@ -119,10 +122,12 @@ impl Cluster {
         incarnation: u64,
     ) -> Self {
         let mut tasks = JoinSet::new();
+        let metrics = ClusterMetrics::default();
         let replica = Arc::new(ThisReplica {
             id: replica,
             incarnation,
-            metrics: ClusterMetrics::default(),
+            path_links: Arc::new(PathLinks::new(metrics.clone())),
+            metrics,
             caught_up: CaughtUp::spawn(Arc::clone(&consensus), &mut tasks),
             freshness: Freshness::spawn(Arc::clone(&consensus), &mut tasks),
             stale_service: Arc::new(StaleService::new()),
@@ -152,7 +157,16 @@ impl Cluster {
     ) -> Self {
         let proposals =
             Proposals::spawn(Arc::clone(&consensus), replica.metrics.clone(), &mut tasks);
+        let paths = PathReports::new(
+            &consensus,
+            &view,
+            &replica.path_links,
+            replica.id,
+            replica.incarnation,
+        );
+        paths.spawn(proposals.clone(), &mut tasks);
         let inner = Inner {
+            paths,
             soft: SoftState::spawn(proposals.clone(), Arc::clone(&view), replica.id, &mut tasks),
             audit_queues: AuditQueues::spawn(&proposals, &mut tasks),
             key_uses: KeyUses::spawn(proposals.clone(), &mut tasks),
@@ -317,6 +331,21 @@ impl Cluster {
     /// Returns the reports of [`Self::update_node`] that are not committed yet, the oldest first.
     pub fn pending_reports(&self) -> Vec<pb::UpdateNode> {
         self.inner.soft.pending_reports()
+    }
+
+    /// Returns true if a report of [`Self::update_node`] for this node is not committed yet.
+    pub fn has_pending_report(&self, node: NodeId) -> bool {
+        self.inner.soft.has_pending_report(node)
+    }
+
+    /// Returns the reports of endpoints, home relays and disco keys in this tailnet.
+    pub fn paths(&self) -> &Arc<PathReports> {
+        &self.inner.paths
+    }
+
+    /// Returns the exchange of all tailnets' path reports with other replicas.
+    pub fn path_links(&self) -> &Arc<PathLinks> {
+        &self.inner.replica.path_links
     }
 
     /// Registers a map stream of the node on this replica until the guard is dropped.

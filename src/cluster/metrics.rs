@@ -24,6 +24,12 @@ pub enum Limit {
     OauthTokens,
     /// The quota `changes_per_second` of an additional tailnet
     ChangesPerSecond,
+    /// `REPORT_COST` of a node's path reports
+    PathRate,
+    /// `UNKNOWN_NODES_MAX` of path reports from other replicas
+    PendingPaths,
+    /// `MESSAGES_KEPT` of path reports for another replica
+    PathMessages,
 }
 
 hydrascale_net::metrics! {

@@ -291,8 +291,10 @@ impl Batcher {
             if next.done.is_closed() {
                 continue;
             }
-            // An entry refused for its feature level must not contain other operations.
-            if bytes + next.bytes > BATCH_BYTES_MAX || next.level != level {
+            // An entry refused for its feature level must not contain other operations. Reports
+            // are only proposed at a level that the cluster has.
+            let has_other_level = next.level != level && self.kind != Queue::Report;
+            if bytes + next.bytes > BATCH_BYTES_MAX || has_other_level {
                 self.next = Some(next);
                 break;
             }

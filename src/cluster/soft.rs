@@ -151,6 +151,12 @@ impl SoftState {
         in_flight.chain(queue.updates.values()).cloned().collect()
     }
 
+    pub(super) fn has_pending_report(&self, node: NodeId) -> bool {
+        let queue = self.queue.lock();
+        let is_of_node = |op: &Op| matches!(op, Op::UpdateNode(update) if update.node_id == node.0);
+        queue.updates.contains_key(&node.0) || queue.in_flight.iter().any(is_of_node)
+    }
+
     async fn run(self: Arc<Self>, proposals: Proposals, view: Arc<View>, here: ReplicaId) {
         loop {
             self.requeue_resolved(&view, here);

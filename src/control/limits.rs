@@ -98,7 +98,7 @@ pub const SSH_REQUESTS_BURST: u32 = 100;
 pub const IDENTITY_REQUESTS_PER_SECOND: u32 = 2;
 /// Burst of these requests, such as parallel jobs on one build host.
 pub const IDENTITY_REQUESTS_BURST: u32 = 60;
-/// Changes of the Hostinfo, the disco key or the capability version per second and node: each costs
+/// Changes of the description in `UpdateNode`, such as the Hostinfo, per second and node: each costs
 /// all its peers a message with the whole node.
 pub const NODE_CHANGES_PER_SECOND: u32 = 1;
 /// Burst of these changes, such as the routes that an app connector learns after its start.
@@ -120,6 +120,9 @@ pub const RETRY_ELSEWHERE_AFTER: Duration = Duration::from_secs(10);
 /// Time that a map stream waits for this replica to catch up. Afterwards its client is sent to
 /// another replica or, if no leader was active meanwhile, served from the existing state.
 pub const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time after the commit of a login in which the first map request does not wait again: one round
+/// trip to the client.
+pub const LOGIN_BARRIER_AGE_MAX: Duration = Duration::from_millis(250);
 /// Time after which a map stream is ended whose client reads nothing: the client is gone or far too
 /// slow, and reconnects with a new full map. Counted among the ends of map streams.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(30);

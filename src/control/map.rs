@@ -8,35 +8,30 @@
 //!
 //! `map_stream` builds the maps; this module authorizes the request and sends the frames.
 
+mod report;
 mod sink;
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::http::{Response, StatusCode};
 use bytes::Bytes;
 use h2::RecvStream;
 use h2::server::SendResponse;
+use hydrascale_cluster::PathStreamGuard;
 use hydrascale_maps::map_stream::{MapKind, StreamEnd, StreamRequest};
 use hydrascale_netmap::{Encoding, encode, unknown_node_message};
-use hydrascale_proto::state::v1 as pb;
 use hydrascale_state::lock::UpdateHash;
-use hydrascale_state::{MAX_HOSTINFO_BYTES, Node, Processes, State};
+use hydrascale_state::{Node, Processes, State};
 use hydrascale_types::tailcfg::MapRequest;
 use hydrascale_types::{NodeId, Release};
 use tokio::time::{sleep, timeout};
 
+use self::report::Report;
 use self::sink::H2Sink;
 use super::limits::{BARRIER_TIMEOUT, DELETED_PAUSE, UNLOCK_PAUSE};
 use super::metrics::Limit;
 use super::reply::Reply;
-use super::session::{Session, decode, raw_hostinfo};
-
-/// Maximum number of stored endpoints of one node, as in the state, which refuses a longer list
-/// completely.
-const ENDPOINTS_MAX: usize = 256;
-/// Debug flag of a client that advertises routes, but whose host does not forward packets.
-const FORWARDING_OFF: &str = "warn-ip-forwarding-off";
+use super::session::{Session, decode};
 
 /// Map stream or single map whose node is authenticated and whose start barrier is passed.
 pub(super) struct Stream {
@@ -44,6 +39,7 @@ pub(super) struct Stream {
     request: StreamRequest,
     /// State in which its node was found.
     found: Arc<State>,
+    _paths: Option<PathStreamGuard>,
 }
 
 impl Stream {
@@ -122,33 +118,30 @@ pub(super) async fn handle(
     } else {
         session.control.admit_map()?;
     }
-    // Before the report is compared and stamped: a lagging replica compares it with outdated
-    // values, and stamps it as older than the node's move to this replica.
-    let stale = !wait_for_read_barrier(session).await?;
+    let cluster = session.control.cluster();
+    let guard = request.stream.then(|| cluster.paths().begin_stream(&node, session.start));
+    let report = Report { session, request: &request, body: &body, is_separate: is_report };
+    let has_sent_paths = report.send_paths(&node);
+    // Without a barrier, a lagging replica compares the rest of the report with outdated values,
+    // and stamps it as older than the node's move to this replica.
+    let has_barrier = match is_report {
+        true => has_sent_paths && session.has_caught_up(),
+        false => session.take_recent_login(),
+    };
+    let stale = !has_barrier && !wait_for_read_barrier(session).await?;
     // A report is accepted at any time: open streams need the paths in it.
     if !is_report && !continues_stream(session, node.id, &request) {
         session.refuse_if_too_stale()?;
     }
     // The node was deleted or got another key before this request, according to a newer state.
-    let found = session.control.cluster().state();
+    let found = cluster.state();
     let still_there = found.node(node.id);
     let Some(node) = still_there.filter(|node| node.node_key == request.node_key) else {
         return Err(Reply::text(StatusCode::NOT_FOUND, "node not found"));
     };
-    if !request.read_only && (is_report || !session.has_updated_separately()) {
-        let hostinfo_json = storable_hostinfo(session, &body);
-        // Without a leader an earlier report may be pending, which this one must replace even where
-        // it equals the stored node.
-        let stored = Some(&**node).filter(|_| !stale);
-        let update = build_update(&found, node.id, stored, &request, hostinfo_json, is_report);
-        if let Some(update) = update {
-            // Without the stored node it is not known which values differ.
-            if stored.is_some() {
-                limit_changes(session, &update)?;
-            }
-            session.control.cluster().update_node(update);
-        }
-    }
+    // The feature level may have risen during the wait.
+    let has_sent_paths = has_sent_paths || report.send_paths(node);
+    report.store(node, stale, has_sent_paths)?;
     if is_report {
         session.control.streams().metrics().headscale.reported();
         return Ok(None);
@@ -165,7 +158,7 @@ pub(super) async fn handle(
         stale,
         process: Processes::number(request.disco_key),
     };
-    Ok(Some(Stream { session: Arc::clone(session), request, found }))
+    Ok(Some(Stream { session: Arc::clone(session), request, found, _paths: guard }))
 }
 
 /// Returns true if the client has tried other replicas in vain, at the request of this one. It is
@@ -228,33 +221,6 @@ fn map_kind(
     }
 }
 
-/// Limits the rate of updates for which peers get the full node.
-///
-/// # Errors
-/// Returns the response to send instead. The client repeats its request with its newest values.
-fn limit_changes(session: &Session, update: &pb::UpdateNode) -> Result<(), Reply> {
-    if update.disco_key.is_empty() && update.hostinfo_json.is_empty() && update.capver.is_none() {
-        return Ok(());
-    }
-    let control = &session.control;
-    control.change_limiter().check(NodeId(update.node_id)).map_err(|wait| {
-        control.metrics().limit_hit(Limit::NodeChanges);
-        Reply::too_many("this node changes its description too often", wait)
-    })
-}
-
-/// Returns the request's Hostinfo; empty if it exceeds the size that the state stores, because the
-/// state would refuse the whole report.
-fn storable_hostinfo(session: &Session, body: &[u8]) -> Bytes {
-    let json = raw_hostinfo(body);
-    if json.len() <= MAX_HOSTINFO_BYTES {
-        return json;
-    }
-    tracing::debug!(bytes = json.len(), "hostinfo too long and not stored");
-    session.control.metrics().limit_hit(Limit::HostinfoBytes);
-    Bytes::new()
-}
-
 /// Waits until this replica has applied everything that was committed when the request arrived.
 /// Returns `false` if no leader confirms that or no other replica is available: the client is then
 /// served from the existing state.
@@ -267,7 +233,10 @@ async fn wait_for_read_barrier(session: &Session) -> Result<bool, Reply> {
     control.read_rounds().wait().await;
     let fresh = timeout(BARRIER_TIMEOUT, control.cluster().linearizable()).await;
     let reason = match fresh {
-        Ok(Ok(_)) => return Ok(true),
+        Ok(Ok(_)) => {
+            session.note_caught_up();
+            return Ok(true);
+        }
         Ok(Err(error)) => error.to_string(),
         Err(_) => "this replica did not catch up in time".to_owned(),
     };
@@ -277,70 +246,4 @@ async fn wait_for_read_barrier(session: &Session) -> Result<bool, Reply> {
     }
     tracing::debug!(reason, "map stream started from a stale state");
     Ok(false)
-}
-
-/// Builds the update that the request reports; `None` if it contains nothing that differs from
-/// the `stored` node.
-///
-/// In a report every value counts. In a streaming request, which clients other than Go's use for
-/// the same purpose, a zero or empty value means that the client does not know it yet
-/// (`control/tsp` streams with a zero disco key, tailscale-rs reports there alone).
-fn build_update(
-    state: &State,
-    id: NodeId,
-    stored: Option<&Node>,
-    request: &MapRequest,
-    hostinfo_json: Bytes,
-    is_report: bool,
-) -> Option<pb::UpdateNode> {
-    let endpoints = endpoints(request);
-    let reports_endpoints = is_report || !endpoints.addresses.is_empty();
-    let disco_key =
-        request.disco_key.filter(|key| stored.is_none_or(|node| Some(*key) != node.disco_key));
-    let capver = u16::try_from(request.version)
-        .ok()
-        .filter(|v| *v != 0 && stored.is_none_or(|node| *v != node.capver));
-    let is_off = request.debug_flags.iter().any(|flag| flag == FORWARDING_OFF);
-    let has_new_endpoints = stored.is_none_or(|node| !are_stored(node, &endpoints));
-    let update = pb::UpdateNode {
-        node_id: id.0,
-        disco_key: disco_key.map(|key| Bytes::copy_from_slice(key.as_bytes())).unwrap_or_default(),
-        endpoints: (reports_endpoints && has_new_endpoints).then_some(endpoints),
-        hostinfo_json: if stored.is_some_and(|node| *hostinfo_json == *node.hostinfo_json) {
-            Bytes::new()
-        } else {
-            hostinfo_json
-        },
-        capver: capver.map(u32::from),
-        ip_forwarding_off: state.webhooks().ip_forwarding_update(id, is_off),
-        ..pb::UpdateNode::default()
-    };
-    let unchanged = pb::UpdateNode { node_id: id.0, ..pb::UpdateNode::default() };
-    (update != unchanged).then_some(update)
-}
-
-/// Returns the valid endpoints, without duplicates.
-fn endpoints(request: &MapRequest) -> pb::Endpoints {
-    let kinds = request.endpoint_types.iter().copied().chain(std::iter::repeat(0));
-    let mut endpoints = pb::Endpoints::default();
-    for (text, kind) in request.endpoints.iter().zip(kinds) {
-        let Ok(addr) = text.parse::<SocketAddr>() else {
-            continue;
-        };
-        let addr = addr.to_string();
-        if endpoints.addresses.len() < ENDPOINTS_MAX && !endpoints.addresses.contains(&addr) {
-            endpoints.addresses.push(addr);
-            // A type that does not fit into a byte is treated as unknown.
-            endpoints.types.push(u8::try_from(kind).unwrap_or(0).into());
-        }
-    }
-    endpoints
-}
-
-fn are_stored(node: &Node, endpoints: &pb::Endpoints) -> bool {
-    let reported = endpoints.addresses.iter().zip(&endpoints.types);
-    node.endpoints.len() == endpoints.addresses.len()
-        && node.endpoints.iter().zip(reported).all(|(stored, (addr, kind))| {
-            stored.addr.to_string() == *addr && u32::from(stored.kind) == *kind
-        })
 }

@@ -222,6 +222,9 @@ impl Registration {
         match result {
             Ok(done) => {
                 tracing::info!(node.id = done.id, "node registered");
+                if known.is_none() {
+                    self.session.note_login();
+                }
                 self.answer_for(&cluster.state(), done.id)
             }
             Err(ProposeError::Refused(refusal)) => Ok(self.refused(&refusal)),

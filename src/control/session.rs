@@ -16,6 +16,7 @@ use axum::http::StatusCode;
 use bytes::{Bytes, BytesMut};
 use h2::RecvStream;
 use hydrascale_budget::{Permit, Refusal, Source};
+use hydrascale_cluster::SessionStart;
 use hydrascale_state::{Locator, Node};
 use hydrascale_types::tailcfg::{self, DecodeError};
 use hydrascale_types::{MachineKey, NodeKey, TailnetId};
@@ -31,7 +32,8 @@ use tracing::Span;
 use super::context::{Control, ControlLease};
 use super::limits::{
     ANONYMOUS_BODY_BYTES_MAX, ANONYMOUS_LARGE_BODY_BYTES, BODIES_PER_SESSION_MAX, BODY_BYTES_MAX,
-    BODY_TIMEOUT, LARGE_BODIES_MAX, LARGE_BODY_BYTES, LOGIN_RECHECK, UNKNOWN_NODE_GRACE,
+    BODY_TIMEOUT, LARGE_BODIES_MAX, LARGE_BODY_BYTES, LOGIN_BARRIER_AGE_MAX, LOGIN_RECHECK,
+    UNKNOWN_NODE_GRACE,
 };
 use super::metrics::Limit;
 use super::reply::{Reply, shortened};
@@ -75,6 +77,11 @@ impl Deref for Session {
 /// Part of a session that does not depend on the tailnet.
 pub(super) struct Shared {
     pub(super) peer: Peer,
+    pub(super) start: SessionStart,
+    /// True once this replica has applied everything that was committed before the session.
+    has_caught_up: AtomicBool,
+    /// Time at which a login was committed, until a map request uses it.
+    logged_in_at: Mutex<Option<Instant>>,
     /// Tailnet of the last registration or map request.
     pub(super) last_tailnet: Mutex<Option<TailnetId>>,
     /// Parent of the session's spans and events. It is not entered, which would add to the cost of each delta.
@@ -100,10 +107,14 @@ pub(super) struct Shared {
 impl Session {
     /// Creates the session of a client whose handshake is complete.
     pub(super) fn new(control: Control, peer: Peer) -> Self {
+        let number = control.next_session_id();
         let shared = Shared {
+            start: SessionStart { number, index: control.cluster().applied_index() },
+            has_caught_up: AtomicBool::new(false),
+            logged_in_at: Mutex::default(),
             span: tracing::info_span!(
                 "session",
-                session.id = control.next_session_id(),
+                session.id = number,
                 machine.key = %peer.machine_key.short(),
                 capver = peer.capver,
                 remote.addr = %peer.address,
@@ -174,6 +185,27 @@ impl Session {
     /// Resolves when the client should leave this replica.
     pub(super) async fn handed_off(&self) {
         self.handed_off.cancelled().await;
+    }
+
+    /// Records that a request of this session has passed a read barrier.
+    pub(super) fn note_caught_up(&self) {
+        self.has_caught_up.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns true if this replica has applied everything that was committed before the session.
+    pub(super) fn has_caught_up(&self) -> bool {
+        self.has_caught_up.load(Ordering::Relaxed)
+    }
+
+    /// Records that this replica has just applied a login that this session proposed.
+    pub(super) fn note_login(&self) {
+        self.note_caught_up();
+        *self.logged_in_at.lock() = Some(Instant::now());
+    }
+
+    /// Returns true once after a login, if its commit is recent enough to replace a read barrier.
+    pub(super) fn take_recent_login(&self) -> bool {
+        self.logged_in_at.lock().take().is_some_and(|at| at.elapsed() <= LOGIN_BARRIER_AGE_MAX)
     }
 
     /// Records that the client reports its state in separate requests.

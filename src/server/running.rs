@@ -141,7 +141,13 @@ impl RunningReplica {
         };
         clients.serve(config, frontend, &mut tasks)?;
         let first = &clients.first;
-        mesh::spawn(&replica, relay.handle(), first.streams.c2n(), cluster.history(), &mut tasks);
+        let parts = mesh::Parts {
+            relay: relay.handle(),
+            c2n: first.streams.c2n().clone(),
+            history: cluster.history().clone(),
+            paths: cluster.path_links().clone(),
+        };
+        mesh::spawn(&replica, parts, &mut tasks);
         if let Some(listener) = listeners.metrics {
             let sources = MetricsSources {
                 cluster: cluster.clone(),

@@ -169,6 +169,7 @@ commands! {
     RedeemCliLogin 2 redeem_cli_login,
 
     UpdateNode 10 update_node,
+    StorePaths 4 store_paths,
     OpenMapStream 8 open_map_stream,
     CloseMapStream 3 close_map_stream,
     DeleteNode 2 delete_node,

@@ -99,6 +99,32 @@ impl Draw<'_> {
         })
     }
 
+    pub(super) fn store_paths(&self) -> Drawn<v1::StorePaths> {
+        let reports = (0..self.range(1..4)).map(|_| self.path_report());
+        Ok(v1::StorePaths { reports: reports.collect::<Drawn<_>>()? })
+    }
+
+    /// Returns a report whose version is close to the stored version or to the node's map stream.
+    fn path_report(&self) -> Drawn<v1::PathReport> {
+        let node = self.node()?;
+        let stored = node.paths_version;
+        let opened = self.state.map_stream(node.id).map_or(0, |stream| stream.no.index);
+        let key_owner = if self.chance(10) { self.node()? } else { node };
+        Ok(v1::PathReport {
+            node_id: self.id([node.id.0], "RegisterNode")?,
+            node_key: Bytes::copy_from_slice(key_owner.node_key.as_bytes()),
+            replica_id: self.replica_id().unwrap_or_default(),
+            incarnation: self.range(0..4),
+            version: Some(v1::PathsVersion {
+                index: self.one_of([stored.index, opened, opened.saturating_sub(1)]),
+                counter: stored.counter.saturating_sub(1).saturating_add(self.range(0..5)),
+            }),
+            endpoints: self.maybe(80, || self.endpoints()),
+            home_derp: self.region(),
+            disco_key: self.maybe(40, || self.bytes()).unwrap_or_default(),
+        })
+    }
+
     fn known_stream(&self, node: &Node) -> Option<v1::MapStreamNo> {
         let newest = self.state.map_stream(node.id).map(|stream| stream.no);
         self.maybe(90, || newest.unwrap_or_default().into())

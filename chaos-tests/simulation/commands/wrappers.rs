@@ -11,7 +11,8 @@ use super::draw::{DAY_MS, Draw, Drawn, MINUTE_MS};
 use super::generator::is_wrapper;
 
 /// Commands that can share one savepoint in a batch.
-const OF_CLIENTS: [&str; 4] = ["RegisterNode", "UpdateNode", "OpenMapStream", "CloseMapStream"];
+const OF_CLIENTS: [&str; 5] =
+    ["RegisterNode", "UpdateNode", "StorePaths", "OpenMapStream", "CloseMapStream"];
 
 /// Commands whose effect depends most on their caller.
 const OF_CALLERS: [&str; 21] = [

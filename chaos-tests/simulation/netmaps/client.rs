@@ -165,6 +165,7 @@ impl Visit<'_> {
             let mut has_reports = false;
             for _ in 0..polls {
                 has_reports |= !cluster.pending_reports().is_empty();
+                has_reports |= !cluster.paths().pending().is_empty();
                 sleep(POLL).await;
             }
             (has_reports, cluster.applied_index(), cluster.now())

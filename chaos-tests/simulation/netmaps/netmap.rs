@@ -39,8 +39,8 @@ pub(super) enum Grant {
     Ssh(SshRule),
 }
 
-/// Treatment of endpoints, disco keys and relays in a comparison. A replica without a leader sends
-/// them before they are committed.
+/// Treatment of endpoints, disco keys and relays in a comparison. A replica sends them
+/// before they are committed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Paths {
     Compared,
@@ -164,7 +164,12 @@ impl Netmap {
             return Ok(());
         }
         for (has, due) in has.peers.values().zip(due.peers.values()) {
-            same(&format!("the peer {}", has.id), peer(has, paths), peer(due, paths))?;
+            let mut shown = peer(has, paths);
+            // Clients keep the home relay of a first report that was never committed.
+            if due.home_derp == RegionId(0) && !due.expired {
+                shown.home_derp = RegionId(0);
+            }
+            same(&format!("the peer {}", has.id), shown, peer(due, paths))?;
         }
         let own = |client: &Client| client.node.as_ref().map(own);
         same("the own node", own(has), own(due))?;

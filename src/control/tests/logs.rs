@@ -4,12 +4,12 @@ use axum::http::StatusCode;
 use hydrascale_config::telemetry::LogLines;
 use serde_json::json;
 
-use super::map::registered;
+use super::map::reconnected;
 
 #[tokio::test]
 async fn a_refused_map_request_is_logged_with_its_session_its_node_and_the_reason() {
     let lines = LogLines::collect();
-    let (server, client, session) = registered().await;
+    let (server, client, session) = reconnected().await;
     let _other = server.sibling().await;
     server.log.set_behind(1);
     let (status, reason) = session.post("/machine/map", &client.map_request(json!({}))).await;

@@ -36,6 +36,13 @@ pub(super) async fn registered() -> (TestServer, TestClient, TestSession) {
     (server, client, session)
 }
 
+/// Like [`registered`], with a new session.
+pub(super) async fn reconnected() -> (TestServer, TestClient, TestSession) {
+    let (server, client, _) = registered().await;
+    let session = client.dial(&server).await;
+    (server, client, session)
+}
+
 pub(super) fn report(client: &TestClient, edit: Value) -> Value {
     let mut request = client.map_request(json!({ "Stream": false, "OmitPeers": true }));
     request.as_object_mut().unwrap().extend(edit.as_object().unwrap().clone());
@@ -94,13 +101,29 @@ async fn from_key_to_delta_in_both_encodings_and_across_replicas() {
 async fn a_node_that_was_deleted_meanwhile_is_told_so_instead_of_an_empty_answer() {
     let (server, key) = server_with_key().await;
     let behind = server.lagging_sibling().await;
-    let (client, session) = join(&behind, &key, 1).await;
+    let (client, _) = join(&behind, &key, 1).await;
+    let session = client.dial(&behind).await;
     let lagging_state = behind.cluster.state();
     let node = lagging_state.node_by_node_key(&client.node_key).unwrap();
     server.cluster.ok(op::delete_node(node.id.0)).await;
     let request = client.map_request(json!({}));
     let (status, text) = session.post("/machine/map", &request).await;
     assert_eq!((status, text.as_str()), (StatusCode::NOT_FOUND, "node not found"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_map_request_directly_after_a_login_needs_no_barrier() {
+    let (server, key) = server_with_key().await;
+    let _other = server.sibling().await;
+    let late = join(&server, &key, 1).await;
+    tokio::time::sleep(2 * limits::LOGIN_BARRIER_AGE_MAX).await;
+    let (client, session) = join(&server, &key, 2).await;
+    server.log.set_behind(1);
+    assert!(session.map(&client.map_request(json!({}))).await.next().await.is_some());
+    for (client, session) in [(client, session), late] {
+        let (status, _) = session.post("/machine/map", &client.map_request(json!({}))).await;
+        assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
+    }
 }
 
 #[tokio::test]
@@ -176,7 +199,7 @@ async fn a_node_unknown_or_of_another_machine_is_not_found() {
 
 #[tokio::test]
 async fn a_map_from_a_replica_that_lags_behind_a_working_leader_is_refused_and_its_client_leaves() {
-    let (server, client, session) = registered().await;
+    let (server, client, session) = reconnected().await;
     let _other = server.sibling().await;
     server.log.set_behind(1);
     let (status, reason) = session.post("/machine/map", &client.map_request(json!({}))).await;
@@ -191,7 +214,7 @@ async fn a_map_from_a_replica_that_lags_behind_a_working_leader_is_refused_and_i
 
 #[tokio::test]
 async fn the_only_available_replica_serves_its_existing_state() {
-    let (server, client, session) = registered().await;
+    let (server, client, session) = reconnected().await;
     // The replica leads, but its own disk does not keep up.
     server.log.set_behind(1);
     let first = session.map(&client.map_request(json!({}))).await;
@@ -222,7 +245,7 @@ async fn a_session_with_its_map_stream_and_its_changes_is_traced() {
 
 #[tokio::test]
 async fn a_replica_without_a_leader_serves_known_nodes_with_a_warning_but_not_for_ever() {
-    let (server, client, session) = registered().await;
+    let (server, client, session) = reconnected().await;
     server.log.set_available(false);
     let mut frames = session.map(&client.map_request(json!({}))).await;
     let first = frames.next().await.unwrap();

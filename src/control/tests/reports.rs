@@ -42,6 +42,21 @@ async fn a_report_to_a_replica_that_is_behind_is_not_lost() {
 }
 
 #[tokio::test]
+async fn from_level_5_a_report_needs_no_barrier_and_only_its_node_can_send_it() {
+    let (server, key) = server_with_key().await;
+    let _other = server.sibling().await;
+    server.cluster.finalize_upgrade().await.unwrap();
+    let (client, session) = join(&server, &key, 1).await;
+    let (_, of_stranger) = join(&server, &key, 2).await;
+    server.log.set_behind(1);
+    let request = report(&client, json!({ "Hostinfo": { "NetInfo": { "PreferredDERP": 901 } } }));
+    assert_eq!(of_stranger.post("/machine/map", &request).await.0, StatusCode::NOT_FOUND);
+    assert_eq!(server.cluster.paths().pending(), []);
+    assert_eq!(session.post("/machine/map", &request).await.0, StatusCode::OK);
+    stored(&server, &client, |node| node.home_derp.is_some_and(|home| home.0 == 901)).await;
+}
+
+#[tokio::test]
 async fn a_hostinfo_that_is_too_long_takes_nothing_else_with_it() {
     let (server, client, session) = registered().await;
     let hostinfo = json!({ "Hostname": "host", "OS": "x".repeat(MAX_HOSTINFO_BYTES) });

@@ -74,6 +74,7 @@ pub use self::nodes::duplicates::Processes;
 pub use self::nodes::hostinfo::{HostinfoSummary, MAX_HOSTINFO_BYTES};
 pub use self::nodes::map_streams::{MapStream, MapStreamNo};
 pub use self::nodes::node::{Endpoint, Node};
+pub use self::nodes::paths::{PathReport, Paths, PathsVersion};
 pub use self::nodes::prune::{PRUNE_AFTER_MIN, PRUNED_MAX, PruneRule};
 pub use self::policies::PolicyVersion;
 pub use self::policies::apply::POLICY_BYTES_MAX;

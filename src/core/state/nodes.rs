@@ -14,7 +14,7 @@ mod labels;
 pub(crate) mod map_streams;
 mod name_reuse;
 pub(crate) mod node;
-mod paths;
+pub(crate) mod paths;
 pub(crate) mod prune;
 mod refused_clients;
 mod update;

@@ -8,14 +8,13 @@ use hydrascale_net::cpu_share::CpuShare;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_net::tasks::joined;
 use hydrascale_netmap::{Delta, NetmapConfig, NetmapInput};
-use hydrascale_proto::state::v1::UpdateNode;
 use hydrascale_runtime::timers::{coarse_deadline, next_tick};
-use hydrascale_state::{Change, LocalHealth, State};
+use hydrascale_state::{Change, LocalHealth, PathReport, State};
 use hydrascale_types::{NodeId, Timestamp};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::headscale_metrics::HeadscaleMetrics;
 use super::joins::Joins;
@@ -32,6 +31,9 @@ pub(super) const BATCH_WINDOW: Duration = Duration::from_millis(50);
 const BATCH_WINDOW_MAX: Duration = Duration::from_millis(250);
 /// Length of the window per open stream: about three times the cost of sending it a delta.
 const WINDOW_PER_STREAM: Duration = Duration::from_micros(40);
+/// Length of the window per open stream if a node has new paths: its traffic may be interrupted until
+/// its peers have them. From 500 streams on, the usual window is shorter.
+const PATH_WINDOW_PER_STREAM: Duration = Duration::from_micros(100);
 /// Length of the window per changed node in the last delta. Many of them indicate a storm, in
 /// which fewer states mean fewer encodings of the same peers.
 const WINDOW_PER_NODE: Duration = Duration::from_millis(2);
@@ -80,11 +82,17 @@ impl Feed {
         let first = Arc::new(NetmapInput::of(index, Arc::clone(&state)));
         log_policy_error(&first);
         let (published, input) = watch::channel(Arc::clone(&first));
+        let mut path_changes = cluster.paths().subscribe();
+        let report_count = *path_changes.borrow();
+        path_changes.mark_changed();
         let batcher = Batcher {
             cpu: cluster.cpu().clone(),
             batch: Batch::default(),
             committed: (index, state),
-            reports: Arc::default(),
+            reports: Reports::default(),
+            path_changes,
+            report_count,
+            cluster: cluster.clone(),
             joins: None,
             input: first,
             health: Arc::default(),
@@ -96,10 +104,9 @@ impl Feed {
             clock,
             metrics: metrics.headscale.clone(),
         };
-        let (report_sender, reports) = watch::channel(Arc::default());
-        tasks.spawn(batcher.run(changes, reports, config.subscribe()));
+        tasks.spawn(batcher.run(changes, config.subscribe()));
         let (sender, service) = watch::channel(ServiceState::Normal);
-        tasks.spawn(watch_cluster(cluster.clone(), sender, report_sender));
+        tasks.spawn(watch_cluster(cluster.clone(), sender));
         tasks.spawn(wake_on_change(service.clone(), Arc::clone(&subscribers)));
         Self { router_health, subscribers, input, service }
     }
@@ -135,6 +142,10 @@ struct Batcher {
     committed: (u64, Arc<State>),
     /// Uncommitted reports whose paths `input` contains.
     reports: Reports,
+    path_changes: watch::Receiver<usize>,
+    /// Last value of `path_changes`.
+    report_count: usize,
+    cluster: Cluster,
     joins: Option<Joins>,
     input: Arc<NetmapInput>,
     /// Health of routers that `input` contains.
@@ -150,13 +161,15 @@ struct Batcher {
     metrics: HeadscaleMetrics,
 }
 
-/// Reports of nodes that the cluster could not commit, the oldest first.
-type Reports = Arc<Vec<UpdateNode>>;
+/// Path reports that are not committed yet.
+type Reports = Vec<Arc<PathReport>>;
 
 /// Changes that the next item contains.
 #[derive(Default)]
 struct Batch {
     change: Change,
+    /// Number of new path reports.
+    reports: usize,
     /// True if anything may have changed.
     reset: bool,
     /// True if a change is not routine ([`Change::is_routine`]).
@@ -166,12 +179,34 @@ struct Batch {
 }
 
 impl Batch {
+    /// Estimates the number of changed nodes.
+    fn size(&self) -> usize {
+        self.change.nodes.len().max(self.reports)
+    }
+
     /// Returns the time until which further changes of a storm are awaited, if there is one.
     fn storm_end(&self, start: Instant, streams: usize) -> Option<Instant> {
         let window = times(STORM_WINDOW_PER_STREAM, streams).min(STORM_WINDOW_MAX);
         let end = (self.changed_at? + STORM_GAP).min(start + window);
-        let is_storm = self.change.nodes.len() >= STORM_NODES_MIN;
+        let is_storm = self.size() >= STORM_NODES_MIN;
         (is_storm && !self.is_urgent && !self.reset).then_some(end)
+    }
+}
+
+/// Times until which changes are batched after a delta.
+#[derive(Clone, Copy)]
+struct Window {
+    end: Instant,
+    /// End if a node has new paths.
+    end_for_paths: Instant,
+}
+
+impl Window {
+    fn after_delta(streams: usize, nodes: usize) -> Self {
+        let now = Instant::now();
+        let window = batch_window(streams, nodes);
+        let for_paths = times(PATH_WINDOW_PER_STREAM, streams) + times(WINDOW_PER_NODE, nodes);
+        Self { end: now + window, end_for_paths: now + for_paths.min(window) }
     }
 }
 
@@ -179,10 +214,9 @@ impl Batcher {
     async fn run(
         mut self,
         mut changes: broadcast::Receiver<Arc<Applied>>,
-        mut reports: watch::Receiver<Reports>,
         mut config: watch::Receiver<Arc<NetmapConfig>>,
     ) {
-        let mut quiet_until = Instant::now();
+        let mut window = Window { end: Instant::now(), end_for_paths: Instant::now() };
         let mut check_at = coarse_deadline(TIME_CHECK_INTERVAL);
         loop {
             let announce_at = self.joins.as_ref().map(|joins| joins.deadline);
@@ -207,42 +241,69 @@ impl Batcher {
                 received = changes.recv() => if !self.take(received) {
                     return;
                 },
-                Ok(()) = reports.changed() => {}
+                Ok(()) = self.path_changes.changed() => self.count_reports(),
             }
-            if !self.collect(&mut changes, quiet_until).await {
+            if !self.collect(&mut changes, window).await {
                 return;
             }
-            let window = batch_window(self.subscribers.count(), self.batch.change.nodes.len());
-            let reports = Arc::clone(&reports.borrow_and_update());
+            let Some(reports) = self.pending_reports(&mut changes).await else {
+                return;
+            };
+            let nodes = self.batch.size();
             let Some(published) = self.publish(reports).await else {
                 return;
             };
             // The steps of a single join cost its peers nothing, so they need no window.
             let is_one_join = self.joins.as_ref().is_some_and(Joins::is_single);
             if published && !is_one_join {
-                quiet_until = Instant::now() + window;
+                window = Window::after_delta(self.subscribers.count(), nodes);
             }
         }
     }
 
-    /// Adds the changes until `quiet_until`, and in a storm for longer. Returns false if no more will
+    /// Adds the changes during `window`, and in a storm for longer. Returns false if no more will
     /// follow.
     async fn collect(
         &mut self,
         changes: &mut broadcast::Receiver<Arc<Applied>>,
-        quiet_until: Instant,
+        window: Window,
     ) -> bool {
         let start = Instant::now();
         loop {
             let storm_end = self.batch.storm_end(start, self.subscribers.count());
+            let quiet_until =
+                if self.batch.reports > 0 { window.end_for_paths } else { window.end };
             let end = storm_end.map_or(quiet_until, |end| end.max(quiet_until));
-            let Ok(next) = timeout_at(end, changes.recv()).await else {
-                return true;
-            };
-            if !self.take(next) {
-                return false;
+            tokio::select! {
+                biased;
+                next = changes.recv() => if !self.take(next) {
+                    return false;
+                },
+                () = sleep_until(end) => return true,
+                Ok(()) = self.path_changes.changed() => self.count_reports(),
             }
         }
+    }
+
+    fn count_reports(&mut self) {
+        let count = *self.path_changes.borrow_and_update();
+        self.batch.reports += count.wrapping_sub(std::mem::replace(&mut self.report_count, count));
+        self.batch.changed_at = Some(Instant::now());
+    }
+
+    /// Returns the pending reports, and adds the commits of the reports that are no longer pending.
+    /// Without these, netmaps would return to older paths. Returns `None` when the replica stops.
+    async fn pending_reports(
+        &mut self,
+        changes: &mut broadcast::Receiver<Arc<Applied>>,
+    ) -> Option<Reports> {
+        self.count_reports();
+        let reports = self.cluster.paths().pending();
+        let (needed, _) = self.cluster.changed();
+        while self.committed.0 < needed {
+            self.take(changes.recv().await).then_some(())?;
+        }
+        Some(reports)
     }
 
     /// Adds a received change; returns false if no more will follow.
@@ -260,6 +321,10 @@ impl Batcher {
                     AppliedChange::Reset => self.batch.reset = true,
                 }
                 self.committed = (applied.index, Arc::clone(&applied.state));
+                // The commit of paths that clients already have must not count as a storm.
+                for report in &self.reports {
+                    self.batch.change.remove_paths(report.node_id);
+                }
                 true
             }
             // The channel keeps the newest changes, so the next one received contains a newer
@@ -289,18 +354,17 @@ impl Batcher {
         let health = Arc::clone(&self.health_changes.borrow_and_update());
         let old_health = std::mem::replace(&mut self.health, Arc::clone(&health));
         let now = self.clock.now();
-        let is_same = index == self.input.index
-            && health == old_health
-            && Arc::ptr_eq(&reports, &self.reports);
+        let is_same = index == self.input.index && health == old_health && reports == self.reports;
         if is_same && !self.batch.reset && !has_expired_access(&self.input, now) {
+            self.batch.reports = 0;
             return Some(false);
         }
-        let reports = [std::mem::replace(&mut self.reports, Arc::clone(&reports)), reports];
+        let reports = [std::mem::replace(&mut self.reports, reports.clone()), reports];
+        let nodes = self.batch.size();
         let Batch { mut change, reset, .. } = std::mem::take(&mut self.batch);
         // Settings affect every message and change very rarely.
         let reset = reset || change.settings;
         let before = Arc::clone(&self.input);
-        let nodes = change.nodes.len();
         let start = Instant::now();
         // On a blocking thread: a policy with many rules takes long, and heartbeats must not wait.
         let compute = move || {
@@ -313,7 +377,7 @@ impl Batcher {
             }
             compute_delta(before, index, state, &reports, change, reset, now)
         };
-        let (delta, reset) = joined(self.cpu.spawn(compute).await)?;
+        let delta = joined(self.cpu.spawn(compute).await)?;
         self.metrics.batch(nodes, start.elapsed());
         if reset || delta.changes_duplicates() {
             duplicates::log_changes(&self.input.state, &delta.netmap_input().state);
@@ -381,23 +445,21 @@ async fn wake_on_change(mut service: watch::Receiver<ServiceState>, subscribers:
 }
 
 /// Computes the next input and the delta that leads to it. `before` contains the paths of the first
-/// reports, and the next input contains the paths of the second. Also returns true if streams need
-/// a full netmap instead of the delta.
+/// reports, and the next input contains the paths of the second.
 fn compute_delta(
     before: Arc<NetmapInput>,
     index: u64,
     mut state: Arc<State>,
     [old_reports, reports]: &[Reports; 2],
     mut change: Change,
-    mut reset: bool,
+    reset: bool,
     now: Timestamp,
-) -> (SharedDelta, bool) {
+) -> SharedDelta {
     let reported: Vec<NodeId> =
-        old_reports.iter().chain(reports.iter()).map(|report| NodeId(report.node_id)).collect();
+        old_reports.iter().chain(reports).map(|report| report.node_id).collect();
     if !reported.is_empty() {
-        state = Arc::new(state.with_paths(reports));
-        state.add_changes(&before.state, &reported, &mut change);
-        reset |= state.withdraws_paths(&before.state, &reported);
+        state = Arc::new(state.with_paths(reports, now));
+        state.compare_paths(&before.state, &reported, &mut change);
     }
     // Access ends by this replica's clock, also while the cluster cannot commit that.
     state = state.without_expired_access(now).map_or(state, Arc::new);
@@ -410,7 +472,7 @@ fn compute_delta(
     };
     after.revision = before.revision + u64::from(is_local);
     let delta = Delta::new(before, Arc::new(after), change, now);
-    (SharedDelta::new(delta), reset)
+    SharedDelta::new(delta)
 }
 
 /// Returns true if an input has a request for access whose time has passed.
@@ -427,12 +489,9 @@ fn log_policy_error(input: &NetmapInput) {
 }
 
 /// Evaluates the service state of this replica regularly and publishes its changes. Without a
-/// leader it also publishes the reports of nodes, until they are committed.
-async fn watch_cluster(
-    cluster: Cluster,
-    service: watch::Sender<ServiceState>,
-    reports: watch::Sender<Reports>,
-) {
+/// leader it also passes on the paths in uncommitted commands.
+async fn watch_cluster(cluster: Cluster, service: watch::Sender<ServiceState>) {
+    let mut updates = Vec::new();
     loop {
         let outage = cluster.outage();
         let state = ServiceState::of(outage.as_ref(), cluster.is_drained());
@@ -441,10 +500,11 @@ async fn watch_cluster(
             service.send_replace(state);
             state.log();
         }
-        if outage.is_some() || !reports.borrow().is_empty() {
+        if outage.is_some() || !updates.is_empty() {
             let pending = cluster.pending_reports();
-            if pending != **reports.borrow() {
-                reports.send_replace(Arc::new(pending));
+            if pending != updates {
+                cluster.paths().show_updates(&pending);
+                updates = pending;
             }
         }
         next_tick(SERVICE_CHECK_INTERVAL).await;

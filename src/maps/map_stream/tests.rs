@@ -9,6 +9,7 @@ mod lifetime;
 mod messages;
 mod notices;
 mod pace;
+mod paths;
 
 use std::time::Duration;
 

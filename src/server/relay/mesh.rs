@@ -1,6 +1,6 @@
 //! Transport between this replica's relay and the relays of the other replicas, over the replica
 //! connections: these are authenticated and need no leader. The same streams carry the messages
-//! about requests to clients and about the history of the cluster.
+//! about requests to clients, the history of the cluster and the paths of nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt, future, stream};
-use hydrascale_cluster::History;
+use hydrascale_cluster::{History, PathLinks};
 use hydrascale_maps::c2n::C2n;
 use hydrascale_raft::{MessageHandler, MessageSink, Replica, Status};
 use hydrascale_relay::derp::{MeshReceiver, RelayHandle};
@@ -24,41 +24,35 @@ const RECONNECT_DELAY_MIN: Duration = Duration::from_millis(50);
 /// stream to this one. A failing connection attempt takes additional time.
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
-/// Starts the tasks that stream to the relays of all other replicas, and accepts their streams.
-pub(crate) fn spawn(
-    replica: &Replica,
-    relay: RelayHandle,
-    c2n: &Arc<C2n>,
-    history: &Arc<History>,
-    tasks: &mut JoinSet<()>,
-) {
-    let (acceptor, signals) =
-        StreamAcceptor::new(relay.clone(), Arc::downgrade(c2n), Arc::downgrade(history));
-    // There is one relay per process, so this is set once.
-    let _ = replica.set_message_handler(Arc::new(acceptor));
-    tasks.spawn(maintain_streams(replica.clone(), relay, c2n.clone(), history.clone(), signals));
+/// Parts of this replica that exchange messages with other replicas.
+#[derive(Clone)]
+pub(crate) struct Parts {
+    pub(crate) relay: RelayHandle,
+    pub(crate) c2n: Arc<C2n>,
+    pub(crate) history: Arc<History>,
+    pub(crate) paths: Arc<PathLinks>,
 }
 
-async fn maintain_streams(
-    replica: Replica,
-    relay: RelayHandle,
-    c2n: Arc<C2n>,
-    history: Arc<History>,
-    signals: Arc<PeerStreamSignals>,
-) {
+/// Starts the tasks that stream to the relays of all other replicas, and accepts their streams.
+pub(crate) fn spawn(replica: &Replica, parts: Parts, tasks: &mut JoinSet<()>) {
+    let (acceptor, signals) = StreamAcceptor::new(
+        parts.relay.clone(),
+        Arc::downgrade(&parts.c2n),
+        Arc::downgrade(&parts.history),
+        Arc::downgrade(&parts.paths),
+    );
+    // There is one relay per process, so this is set once.
+    let _ = replica.set_message_handler(Arc::new(acceptor));
+    tasks.spawn(maintain_streams(replica.clone(), parts, signals));
+}
+
+async fn maintain_streams(replica: Replica, parts: Parts, signals: Arc<PeerStreamSignals>) {
     let mut status = replica.status();
     let mut links = OutgoingStreams::default();
     loop {
         let others = others(&status.borrow_and_update());
         links.follow(&others, |to| {
-            maintain_stream(
-                replica.clone(),
-                relay.clone(),
-                c2n.clone(),
-                history.clone(),
-                to,
-                signals.of(to),
-            )
+            maintain_stream(replica.clone(), parts.clone(), to, signals.of(to))
         });
         if status.changed().await.is_err() {
             // The replica has stopped, which also stops this task.
@@ -99,16 +93,9 @@ impl OutgoingStreams {
     }
 }
 
-async fn maintain_stream(
-    replica: Replica,
-    relay: RelayHandle,
-    c2n: Arc<C2n>,
-    history: Arc<History>,
-    to: ReplicaId,
-    signal: Arc<Notify>,
-) {
+async fn maintain_stream(replica: Replica, parts: Parts, to: ReplicaId, signal: Arc<Notify>) {
     loop {
-        let messages = messages(&relay, &c2n, &history, to);
+        let messages = messages(&parts, to);
         if let Err(error) = replica.send_messages(to, messages).await {
             tracing::debug!(%error, "stream to other relay failed");
         }
@@ -117,14 +104,12 @@ async fn maintain_stream(
 }
 
 /// Returns all messages for another replica, until the stream of the relay ends.
-fn messages(
-    relay: &RelayHandle,
-    c2n: &C2n,
-    history: &History,
-    to: ReplicaId,
-) -> impl Stream<Item = Bytes> + Send + use<> {
-    let relay = relay.mesh_stream(to).map(Some).chain(stream::iter([None]));
-    let others = stream::select(c2n.messages_for(to), history.messages_for(to));
+fn messages(parts: &Parts, to: ReplicaId) -> impl Stream<Item = Bytes> + Send + use<> {
+    let relay = parts.relay.mesh_stream(to).map(Some).chain(stream::iter([None]));
+    let others = stream::select(
+        stream::select(parts.c2n.messages_for(to), parts.history.messages_for(to)),
+        parts.paths.messages(),
+    );
     let all = stream::select(relay, others.map(Some));
     all.scan((), |(), message| future::ready(message)).boxed()
 }
@@ -157,6 +142,7 @@ struct StreamAcceptor {
     /// Weak, because it refers to the replica that owns this receiver.
     c2n: Weak<C2n>,
     history: Weak<History>,
+    paths: Weak<PathLinks>,
     signals: Arc<PeerStreamSignals>,
 }
 
@@ -166,9 +152,10 @@ impl StreamAcceptor {
         relay: RelayHandle,
         c2n: Weak<C2n>,
         history: Weak<History>,
+        paths: Weak<PathLinks>,
     ) -> (Self, Arc<PeerStreamSignals>) {
         let signals = Arc::<PeerStreamSignals>::default();
-        let acceptor = Self { relay, c2n, history, signals: signals.clone() };
+        let acceptor = Self { relay, c2n, history, paths, signals: signals.clone() };
         (acceptor, signals)
     }
 }
@@ -181,6 +168,7 @@ impl MessageHandler for StreamAcceptor {
             relay: self.relay.mesh_receiver(from),
             c2n: self.c2n.clone(),
             history: self.history.clone(),
+            paths: self.paths.clone(),
         })
     }
 
@@ -195,6 +183,7 @@ struct IncomingStream {
     relay: MeshReceiver,
     c2n: Weak<C2n>,
     history: Weak<History>,
+    paths: Weak<PathLinks>,
 }
 
 impl MessageSink for IncomingStream {
@@ -203,6 +192,7 @@ impl MessageSink for IncomingStream {
         let history = self.history.upgrade();
         if !c2n.is_some_and(|c2n| c2n.receive(self.from, &message))
             && !history.is_some_and(|history| history.receive(self.from, &message))
+            && !self.paths.upgrade().is_some_and(|paths| paths.receive(&message))
         {
             self.relay.receive(message);
         }
@@ -221,7 +211,7 @@ mod tests {
     async fn a_restarted_relay_gets_the_streams_of_others_without_delay() {
         let relay = TestRelay::start(|_| Verdict::Allow);
         let (acceptor, signals) =
-            StreamAcceptor::new(relay.handle.clone(), Weak::new(), Weak::new());
+            StreamAcceptor::new(relay.handle.clone(), Weak::new(), Weak::new(), Weak::new());
         let streams_here = |from: ReplicaId| drop(acceptor.open(from));
         let [early, late, other] = [2, 3, 4].map(ReplicaId);
 

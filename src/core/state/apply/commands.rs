@@ -133,6 +133,7 @@ commands! {
 
     // Client reports
     UpdateNode          => update_node,           MIN, Tailnet, Ready, Unlimited, Report, Shared;
+    StorePaths          => store_paths,           LEVEL_0_2, Tailnet, Ready, Unlimited, Report, Shared;
     OpenMapStream       => open_map_stream,       MIN, Tailnet, Ready, Unlimited, Report, Shared;
     CloseMapStream      => close_map_stream,      MIN, Tailnet, Ready, Unlimited, Report, Shared;
     RecordRefusedClient => record_refused_client, MIN, Tailnet, Ready, Unlimited, Admin,  Own;

@@ -9,7 +9,7 @@ use super::admit::{Credential, Registration};
 use crate::apply::result::refuse;
 use crate::apply::txn::Txn;
 use crate::nodes::hostinfo::{self, ParsedHostinfo};
-use crate::{Entity, Node, PreAuthKey, names, reason};
+use crate::{Entity, Node, PathsVersion, PreAuthKey, names, reason};
 
 /// Login that the rules accept.
 pub(crate) struct Admission<'a> {
@@ -186,6 +186,7 @@ impl Txn<'_> {
             given_name: String::new(),
             name_is_chosen: false,
             funnel_name: Box::default(),
+            paths_version: PathsVersion::default(),
             has_predecessor: false,
             scheduled_expiry: None,
             hostname,

@@ -13,7 +13,9 @@ use crate::tables::Codec;
 use crate::tables::codec::{array, encode, optional, region};
 use crate::tables::convert::{endpoints_from_proto, endpoints_to_proto, timestamp};
 use crate::tables::load_error::RowError;
-use crate::{Change, HostinfoSummary, LearnedRoutes, NodeAttributes, NodeChange, State};
+use crate::{
+    Change, HostinfoSummary, LearnedRoutes, NodeAttributes, NodeChange, PathsVersion, State,
+};
 
 /// Node of the tailnet (`tailcfg.Node`).
 #[derive(Clone, Debug, PartialEq)]
@@ -53,6 +55,8 @@ pub struct Node {
     pub endpoints: Arc<[Endpoint]>,
     /// Home region, once chosen.
     pub home_derp: Option<RegionId>,
+    /// Version of the report that set the endpoints, the home region and the disco key.
+    pub paths_version: PathsVersion,
     /// Capability version of the client.
     pub capver: u16,
     /// Tags in the form `tag:…`, sorted and unique.
@@ -129,6 +133,7 @@ impl Codec for Node {
             hostinfo_json: self.hostinfo_json.to_vec().into(),
             endpoints: Some(endpoints_to_proto(&self.endpoints)),
             home_derp: self.home_derp.map_or(0, |id| u32::from(id.0)),
+            paths_version: self.paths_version.is_set().then(|| self.paths_version.into()),
             capver: u32::from(self.capver),
             tags: self.tags.clone(),
             approved_routes: self.approved_routes.iter().map(ToString::to_string).collect(),
@@ -173,6 +178,7 @@ impl Codec for Node {
             hostinfo_json: row.hostinfo_json.as_ref().into(),
             endpoints: endpoints.map_err(|_| RowError::Field("endpoints"))?,
             home_derp: region("home_derp", row.home_derp)?,
+            paths_version: row.paths_version.unwrap_or_default().into(),
             capver: u16::try_from(row.capver).map_err(|_| RowError::Field("capver"))?,
             approved_routes: routes(&row.approved_routes)?,
             withdrawn_routes: routes(&row.withdrawn_routes)?,

@@ -31,21 +31,23 @@ impl Txn<'_> {
         Ok(done(op.node_id))
     }
 
-    /// Copies the fields that a report sets to its node.
-    pub(crate) fn read_report(&self, node: &mut Node, op: &UpdateNode) -> Result<(), Refusal> {
-        if !op.disco_key.is_empty() {
+    /// Copies the fields that a report sets to its node. Its paths have no version, so they do not
+    /// replace paths that have one.
+    fn read_report(&self, node: &mut Node, op: &UpdateNode) -> Result<(), Refusal> {
+        let sets_paths = !node.paths_version.is_set();
+        if sets_paths && !op.disco_key.is_empty() {
             let key = DiscoKey::from_slice(&op.disco_key)
                 .ok_or_else(|| invalid(reason::disco_key_invalid()))?;
             node.disco_key = Some(key).filter(|key| !key.is_zero());
         }
-        if let Some(endpoints) = &op.endpoints {
+        if sets_paths && let Some(endpoints) = &op.endpoints {
             node.endpoints = endpoints_from_proto(endpoints)?;
         }
         if !op.hostinfo_json.is_empty() {
             self.replace_hostinfo(node, &op.hostinfo_json)?;
         }
         // No delta can take a home region away, so zero keeps it, as in the Hostinfo.
-        if let Some(home) = op.home_derp.filter(|home| *home != 0) {
+        if sets_paths && let Some(home) = op.home_derp.filter(|home| *home != 0) {
             let home =
                 u16::try_from(home).map_err(|_| invalid(reason::home_derp_too_large(home)))?;
             node.home_derp = Some(RegionId(home));
@@ -58,7 +60,7 @@ impl Txn<'_> {
     }
 
     /// Replaces a node's Hostinfo and the values derived from it: host name, DNS label (unless an
-    /// administrator chose one) and home region.
+    /// administrator chose one) and home region (unless the paths have a version).
     pub(crate) fn replace_hostinfo(&self, node: &mut Node, json: &[u8]) -> Result<(), Refusal> {
         let parsed = hostinfo::parse_replacement(json, node)?;
         if parsed.json == node.hostinfo_json {
@@ -66,8 +68,10 @@ impl Txn<'_> {
         }
         let hostname = names::stored_hostname(&parsed.decoded.hostname);
         self.replace_hostname(node, hostname, &parsed.decoded.device_model);
-        let home = parsed.decoded.net_info.as_ref().and_then(|net_info| net_info.home_derp());
-        node.home_derp = home.or(node.home_derp);
+        if !node.paths_version.is_set() {
+            let home = parsed.decoded.net_info.as_ref().and_then(|net_info| net_info.home_derp());
+            node.home_derp = home.or(node.home_derp);
+        }
         node.hostinfo_json = parsed.json;
         node.hostinfo = Arc::new(parsed.decoded.into());
         Ok(())

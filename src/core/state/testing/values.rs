@@ -8,7 +8,7 @@ use hydrascale_proto::state::v1;
 use hydrascale_types::tailcfg::Hostinfo;
 use hydrascale_types::{MachineKey, NodeId, NodeKey, Timestamp, UserId};
 
-use crate::{Node, RegisterMethod};
+use crate::{Node, PathsVersion, RegisterMethod};
 
 /// Time at which a tailnet is created.
 pub const START: Timestamp = Timestamp::from_unix_ms(1_700_000_000_000);
@@ -118,6 +118,7 @@ pub fn node(number: u8) -> Node {
         given_name: format!("host{number}"),
         name_is_chosen: false,
         funnel_name: Box::default(),
+        paths_version: PathsVersion::default(),
         has_predecessor: false,
         scheduled_expiry: None,
         ipv4: Some([100, 64, 0, number].into()),

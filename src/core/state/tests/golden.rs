@@ -19,6 +19,7 @@ mod labels;
 mod lock;
 mod oauth;
 mod overrides;
+mod paths;
 mod rights;
 mod routers;
 mod scim;
@@ -44,7 +45,7 @@ use crate::{ApplyContext, State};
 type Scenario = fn() -> Tailnet;
 
 /// Files of the recorded logs, and the scenarios that they contain.
-const LOGS: [(&str, Scenario); 22] = [
+const LOGS: [(&str, Scenario); 23] = [
     ("commands.log", scenario),
     ("commands_admin.log", admin::scenario),
     ("commands_oauth.log", oauth::scenario),
@@ -62,6 +63,7 @@ const LOGS: [(&str, Scenario); 22] = [
     ("commands_scim.log", scim::scenario),
     ("commands_overrides.log", overrides::scenario),
     ("commands_settings.log", settings::scenario),
+    ("commands_paths.log", paths::scenario),
     ("commands_dns.log", dns::scenario),
     ("commands_rights.log", rights::scenario),
     ("commands_routers.log", routers::scenario),

@@ -181,6 +181,7 @@ async fn a_home_relay_that_was_sent_without_a_leader_and_never_committed_is_take
     replica.control.set_available(true);
     sleep(Duration::from_secs(5)).await;
     let sent = settled(&mut frames).await;
-    let mut peers = sent.iter().flat_map(|message| &message.peers);
+    let mut peers = sent.iter().flat_map(|message| &message.peers_changed);
     assert!(peers.any(|peer| peer.home_derp.0 == 0), "{sent:?}");
+    assert!(sent.iter().all(|message| message.peers.is_empty()), "no full map: {sent:?}");
 }

@@ -1,0 +1,225 @@
+//! Reports of endpoints, home relays and disco keys. Netmaps and other replicas get them at once,
+//! and the log gets them in batches.
+//!
+//! [`table`] makes the decisions. This module adds the clock, the messages and the proposals.
+
+mod links;
+mod pending;
+mod rate;
+mod table;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use hydrascale_proto::state::v1 as pb;
+use hydrascale_raft::LEVEL_0_2;
+use hydrascale_state::{Node, PathReport, Paths, PathsVersion};
+use hydrascale_types::{NodeId, ReplicaId, TailnetId};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+pub use self::links::PathLinks;
+pub use self::table::SessionStart;
+use self::table::{Context, StreamId, Table};
+use crate::proposals::Proposals;
+use crate::view::View;
+use crate::{Consensus, ProposeError};
+
+/// Interval at which a table that is not empty is compared with the state.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// Delay after a batch that the cluster did not commit.
+const RETRY_AFTER: Duration = Duration::from_millis(500);
+
+/// Path reports of one tailnet that are not committed yet.
+pub struct PathReports {
+    tailnet: TailnetId,
+    consensus: Arc<dyn Consensus>,
+    view: Arc<View>,
+    links: Arc<PathLinks>,
+    table: Mutex<Table>,
+    /// Reports from [`Self::show_updates`].
+    updates: Mutex<Vec<Arc<PathReport>>>,
+    has_level: AtomicBool,
+    changes: watch::Sender<usize>,
+    check: Notify,
+    store: Notify,
+}
+
+/// Registration of a request for a map stream; see [`PathReports::begin_stream`].
+pub struct PathStreamGuard {
+    reports: Arc<PathReports>,
+    id: StreamId,
+}
+
+impl Drop for PathStreamGuard {
+    fn drop(&mut self) {
+        self.reports.table.lock().end_stream(self.id);
+    }
+}
+
+impl PathReports {
+    pub(crate) fn new(
+        consensus: &Arc<dyn Consensus>,
+        view: &Arc<View>,
+        links: &Arc<PathLinks>,
+        here: ReplicaId,
+        incarnation: u64,
+    ) -> Arc<Self> {
+        let reports = Arc::new(Self {
+            tailnet: view.state().id(),
+            consensus: Arc::clone(consensus),
+            view: Arc::clone(view),
+            links: Arc::clone(links),
+            table: Mutex::new(Table::new(here, incarnation)),
+            updates: Mutex::default(),
+            has_level: AtomicBool::new(false),
+            changes: watch::Sender::new(0),
+            check: Notify::new(),
+            store: Notify::new(),
+        });
+        links.register(&reports);
+        reports
+    }
+
+    pub(crate) fn spawn(self: &Arc<Self>, proposals: Proposals, tasks: &mut JoinSet<()>) {
+        tasks.spawn(Arc::clone(self).run_checks());
+        tasks.spawn(Arc::clone(self).run_batches(proposals));
+    }
+
+    /// Returns true if the cluster has the feature level for [`Self::report`]. Below it, paths are
+    /// part of [`crate::Cluster::update_node`].
+    pub fn is_enabled(&self, node: &Node) -> bool {
+        // The status can lag behind the state.
+        node.paths_version.is_set() || self.has_level()
+    }
+
+    /// Caches the result, because the status is expensive to copy and the level never falls.
+    fn has_level(&self) -> bool {
+        let has_level = self.has_level.load(Ordering::Relaxed)
+            || self.consensus.status().feature_level >= Some(LEVEL_0_2);
+        self.has_level.fetch_or(has_level, Ordering::Relaxed);
+        has_level
+    }
+
+    /// Registers that a session requests the node's map stream. Until the guard is dropped, reports
+    /// in older sessions are ignored.
+    pub fn begin_stream(self: &Arc<Self>, node: &Node, session: SessionStart) -> PathStreamGuard {
+        let id = self.table.lock().begin_stream(node, session);
+        PathStreamGuard { reports: Arc::clone(self), id }
+    }
+
+    /// Accepts paths from a session that has authenticated as this node.
+    pub fn report(&self, node: &Node, session: SessionStart, paths: Paths) {
+        self.update(|table, context| table.handle_report(context, node, session, paths));
+        self.check.notify_one();
+    }
+
+    /// Proposes the pending reports before the next check, so that they share a log entry with the
+    /// other commands of a map request.
+    pub fn flush(&self) {
+        self.store.notify_one();
+    }
+
+    fn receive(&self, report: &Arc<PathReport>) {
+        if self.has_level() {
+            self.update(|table, context| table.handle_message(context, report));
+            self.check.notify_one();
+        }
+    }
+
+    /// Shows the paths of these uncommitted commands in the netmaps of this replica, in place of
+    /// those of the last call. It serves outages below `LEVEL_0_2`.
+    pub fn show_updates(&self, updates: &[pb::UpdateNode]) {
+        let state = self.view.state();
+        let reports = updates.iter().zip(1..).filter_map(|(update, counter)| {
+            let node = state.node(NodeId(update.node_id)).filter(|node| !self.is_enabled(node))?;
+            Some(Arc::new(PathReport {
+                node_id: node.id,
+                node_key: node.node_key,
+                replica: ReplicaId(update.replica_id),
+                // These reports do not outlive this process.
+                incarnation: u64::MAX,
+                version: PathsVersion { index: update.known_stream?.index, counter },
+                paths: Paths::of_update(update)?,
+            }))
+        });
+        *self.updates.lock() = reports.collect();
+        self.changes.send_modify(|_| {});
+    }
+
+    /// Returns the reports for [`hydrascale_state::State::with_paths`]. A report leaves the list
+    /// only after [`crate::Cluster::changed`] includes its commit.
+    pub fn pending(&self) -> Vec<Arc<PathReport>> {
+        let mut reports = self.updates.lock().clone();
+        reports.extend(self.table.lock().reports().cloned());
+        reports
+    }
+
+    /// Subscribes to the changes of [`Self::pending`] that affect netmaps. The value is a wrapping
+    /// count of added reports.
+    pub fn subscribe(&self) -> watch::Receiver<usize> {
+        self.changes.subscribe()
+    }
+
+    /// Calls the table, and performs the resulting effects.
+    fn update(&self, handle: impl FnOnce(&mut Table, &Context<'_>)) {
+        let time = self.consensus.now();
+        let mut table = self.table.lock();
+        // Read under the lock, so that the table never gets an older state than before.
+        let state = self.view.state();
+        handle(&mut table, &Context { state: &state, now: Instant::now(), time });
+        let effects = table.take_effects();
+        drop(table);
+        if effects.added > 0 || effects.has_withdrawn {
+            self.changes.send_modify(|count| *count = count.wrapping_add(effects.added));
+        }
+        for report in &effects.messages {
+            self.links.send(self.tailnet, report);
+        }
+        if let Some(limit) = effects.limit {
+            self.links.metrics.limit_hit(limit);
+        }
+    }
+
+    async fn run_checks(self: Arc<Self>) {
+        loop {
+            self.check.notified().await;
+            while !self.table.lock().is_idle() {
+                sleep(CHECK_INTERVAL).await;
+                self.update(Table::handle_tick);
+                self.store.notify_one();
+            }
+        }
+    }
+
+    async fn run_batches(self: Arc<Self>, proposals: Proposals) {
+        loop {
+            self.store.notified().await;
+            while self.store_batch(&proposals).await {}
+        }
+    }
+
+    /// Proposes reports that are due. Returns false if there are none.
+    async fn store_batch(&self, proposals: &Proposals) -> bool {
+        let batch = self.table.lock().batch(Instant::now());
+        if batch.is_empty() {
+            return false;
+        }
+        let reports = batch.iter().map(|report| report.to_proto()).collect();
+        match proposals.propose(pb::StorePaths { reports }.into()).await {
+            Ok(_) | Err(ProposeError::Refused(_)) => {
+                self.update(|table, context| table.handle_outcome(context, &batch));
+            }
+            Err(ProposeError::Unavailable { .. } | ProposeError::Unknown { .. }) => {
+                proposals.metrics().soft_retry();
+                sleep(RETRY_AFTER).await;
+            }
+        }
+        true
+    }
+}
