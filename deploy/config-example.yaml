@@ -30,6 +30,10 @@ tls_key_path: ""
 # acme_email: ops@example.com
 # acme_profile: shortlived                  # by default the authority chooses
 
+# Clients of an https:// address try port 80 first. Without a load balancer, serve their encrypted
+# sessions there. The port also answers HTTP-01, and redirects other requests. Off by default.
+# http_listen_addr: ":80"
+
 # TCP load balancers that pass on each client's address by the PROXY protocol, version 1 or 2, as
 # haproxy.cfg does. Connections from these addresses must start with the PROXY header. The header is
 # not accepted from any other host.

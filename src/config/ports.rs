@@ -26,18 +26,26 @@ impl fmt::Display for OpenPort {
 }
 
 impl Config {
+    /// Returns the address of the listener for HTTP-01, unless another listener serves it.
+    pub fn challenge_listener(&self) -> Option<SocketAddr> {
+        let address = self.acme.as_ref()?.listen?;
+        let is_served = address == self.listeners.client
+            || self.listeners.http.is_some_and(|http| http.port() == address.port());
+        (!is_served).then_some(address)
+    }
+
     /// Returns the ports that a replica with this configuration opens.
     #[rustfmt::skip]
     pub fn open_ports(&self) -> Vec<OpenPort> {
         let Self { listeners, derp, .. } = self;
-        let acme_listen = self.acme.as_ref().and_then(|acme| acme.listen);
-        let challenges = acme_listen.filter(|address| *address != listeners.client);
+        let challenges = self.challenge_listener();
         let dns = match &self.dns_provider {
             Some(DnsProviderConfig::Builtin(dns)) => Some(dns.listen),
             Some(DnsProviderConfig::Rfc2136(_)) | None => None,
         };
         let all = [
             (Some(listeners.client), false, "listen_addr", "clients, API and relay"),
+            (listeners.http, false, "http_listen_addr", "clients without TLS"),
             (derp.listen, false, "cluster.derp.listen_addr", "relay"),
             (Some(derp.stun_listen), true, "derp.server.stun_listen_addr", "STUN"),
             (challenges, false, "tls_letsencrypt_listen", "certificate challenges"),

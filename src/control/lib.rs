@@ -56,5 +56,5 @@ pub use self::metrics::{ControlMetrics, Limit};
 pub use self::options::{BootstrapNames, ControlOptions};
 pub use self::plain::{
     AddressPassing, DIAGNOSIS_PATH, Diagnosis, INTRODUCTION_PATH, ReplicaRelay, router,
-    tailnet_router, with_security_headers,
+    session_router, tailnet_router, with_security_headers,
 };

@@ -31,7 +31,6 @@ use super::ts2021;
 pub fn router(control: Control) -> Router {
     Router::new()
         .route("/key", get(key::key))
-        .route("/ts2021", get(ts2021::upgrade).post(ts2021::upgrade))
         .route("/health", get(health::health))
         .route("/health/ready", get(health::ready))
         .route(DIAGNOSIS_PATH, get(diagnosis::diagnosis))
@@ -45,7 +44,13 @@ pub fn router(control: Control) -> Router {
         .route("/bootstrap-dns", get(bootstrap_dns::bootstrap_dns))
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .with_state(control.clone())
+        .merge(session_router(control.clone()))
         .merge(tailnet_router(control))
+}
+
+/// Returns the route that starts a session. It needs no TLS, because Noise encrypts the session.
+pub fn session_router(control: Control) -> Router {
+    Router::new().route("/ts2021", get(ts2021::upgrade).post(ts2021::upgrade)).with_state(control)
 }
 
 /// Returns the part of these routes that each tailnet has below its own URL.

@@ -77,6 +77,11 @@ impl Acme {
         challenge_routes(Arc::clone(&self.responder))
     }
 
+    /// Returns routes that answer challenges, and redirect all other requests to `server_url`.
+    pub(super) fn redirect_routes(&self, config: &Config) -> Router {
+        redirect_routes(Arc::clone(&self.responder), config.server_url.clone())
+    }
+
     /// Returns the transport of the client port, which has these routes.
     pub(super) fn transport(
         &self,
@@ -93,7 +98,7 @@ impl Acme {
         Transport::Acme { responder, plain }
     }
 
-    /// Starts the listener for HTTP-01, unless the client port has its address.
+    /// Starts the listener for HTTP-01, unless another listener has its address.
     pub(super) fn spawn_listener(
         &self,
         config: &Config,
@@ -101,9 +106,8 @@ impl Acme {
         acceptor: &Acceptor,
         tasks: &mut JoinSet<()>,
     ) {
-        let addr = config.acme.as_ref().and_then(|acme| acme.listen);
-        if let Some(addr) = addr.filter(|addr| *addr != config.listeners.client) {
-            let routes = redirect_routes(Arc::clone(&self.responder), config.server_url.clone());
+        if let Some(addr) = config.challenge_listener() {
+            let routes = self.redirect_routes(config);
             let errors = self.listener_error.clone();
             tasks.spawn(listen(
                 addr,

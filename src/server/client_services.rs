@@ -7,7 +7,7 @@ use hydrascale_api::ApiState;
 use hydrascale_api::grpc::GrpcMetrics;
 use hydrascale_cluster::Cluster;
 use hydrascale_config::Config;
-use hydrascale_control::{ControlMetrics, ControlOptions};
+use hydrascale_control::{ControlMetrics, ControlOptions, Transport, session_router};
 use hydrascale_identity::scim::ScimMetrics;
 use hydrascale_net::clock::Clock;
 use hydrascale_net::version::VersionInfo;
@@ -100,6 +100,15 @@ impl ClientServices {
         let all_routes = self.route_by_tailnet(routes.clone().merge(replica_routes), api);
         let router = hydrascale_control::with_security_headers(all_routes);
         acme.spawn_listener(config, control, &acceptors.challenges, tasks);
+        if let Some((port, addr)) = listeners.http.zip(config.listeners.http) {
+            tasks.spawn(hydrascale_control::serve(
+                control.clone(),
+                port.listen().map_err(|source| cannot_listen("clients", addr, source))?,
+                acceptors.client.clone(),
+                Transport::Plain,
+                session_router(control.clone()).merge(acme.redirect_routes(config)),
+            ));
+        }
         let transport = acme.transport(config, tls, &router);
         if let Some(addr) = config.listeners.grpc {
             tasks.spawn(grpc::listen(

@@ -33,6 +33,8 @@ pub(super) struct Listeners {
 /// Listeners for clients and for local administration, which serve the same routes.
 pub(super) struct ClientListeners {
     pub(super) port: ClientPort,
+    /// Port of `http_listen_addr`.
+    pub(super) http: Option<ClientPort>,
     pub(super) local_socket: UnixListener,
     /// Name server for the challenges of clients.
     pub(super) name_server: Option<NameServer>,
@@ -49,8 +51,10 @@ impl Listeners {
             Some(addr) => Some(listen("metrics", addr).await?),
             None => None,
         };
-        let port = ClientPort::bind(listeners.client)
-            .map_err(|source| cannot_listen("clients", listeners.client, source))?;
+        let bind_port =
+            |addr| ClientPort::bind(addr).map_err(|source| cannot_listen("clients", addr, source));
+        let port = bind_port(listeners.client)?;
+        let http = listeners.http.map(bind_port).transpose()?;
         let bind = |addr| {
             RelayListener::bind(addr).map_err(|error| cannot_listen("the relay", addr, error))
         };
@@ -70,7 +74,7 @@ impl Listeners {
             .await
             .map_err(|source| ServeError::Socket { path: unix_socket.clone(), source })?;
         Ok(Self {
-            clients: ClientListeners { port, local_socket, name_server },
+            clients: ClientListeners { port, http, local_socket, name_server },
             metrics,
             relay,
             stun,

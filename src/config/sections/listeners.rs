@@ -19,6 +19,8 @@ const UNIX_SOCKET_MODE: u32 = 0o770;
 pub struct Listeners {
     /// Client port (`listen_addr`), default 127.0.0.1:8080. `[::]` means all interfaces, IPv4 too.
     pub client: SocketAddr,
+    /// Port without TLS that clients try first (`http_listen_addr`); absent = off.
+    pub http: Option<SocketAddr>,
     /// Metrics and debug port (`metrics_listen_addr`), default 127.0.0.1:9090; absent = off.
     pub metrics: Option<SocketAddr>,
     /// Access to the debug pages on that port.
@@ -50,6 +52,7 @@ impl Listeners {
         let client = read_listen_addr(reader, "listen_addr").unwrap_or_else(|| local(8080));
         Self {
             client,
+            http: read_listen_addr(reader, "http_listen_addr"),
             metrics: read_metrics(reader, local(9090)),
             debug: DebugAccess::read(reader),
             grpc: grpc::read(reader),
