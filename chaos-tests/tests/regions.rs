@@ -4,6 +4,7 @@ mod balancers;
 mod leader;
 mod network;
 mod outage;
+mod paths;
 mod raft;
 mod routers;
 
@@ -21,4 +22,7 @@ pub(crate) fn group() -> Group {
         .release(network::release())
         // Subnet routers and relays.
         .release(routers::release())
+        // Endpoints, home relays and new nodes.
+        .ci(paths::ci())
+        .release(paths::release())
 }
