@@ -199,6 +199,7 @@ mod tests {
             command: Some(Box::new(Command { op: Some(op) })),
             entry: Some(AuditEntry::default()),
             caller: None,
+            precondition: None,
         }))
     }
 

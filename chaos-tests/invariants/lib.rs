@@ -20,6 +20,7 @@ mod ids;
 mod monitor;
 mod operation;
 mod paths;
+mod preconditions;
 pub mod revocation;
 mod routers;
 mod rows;

@@ -12,7 +12,7 @@ use crate::ids::Ids;
 use crate::violation::require;
 use crate::{
     Violation, access, accounts, address_pools, audit, batch, bounds, change, check_state,
-    creators, events, history, paths, settings,
+    creators, events, history, paths, preconditions, settings,
 };
 
 /// Command with its effect.
@@ -69,6 +69,7 @@ impl Monitor {
             accounts::check(operation, &mut found);
             address_pools::check(operation, &mut found);
             paths::check(operation, &mut found);
+            preconditions::check(operation, &mut found);
             history::check(operation, &mut found);
             settings::check(operation, &mut found);
             self.absences.observe(operation, &mut found);
@@ -76,6 +77,7 @@ impl Monitor {
             // Most commands find no deadline due.
             if position > 0 || !deadlines.writes.is_empty() {
                 self.credentials.observe(operation, step.ctx.index, &mut found);
+                preconditions::check_callers(operation, &mut found);
                 self.ids.observe(operation, &mut found);
                 audit::check_records(operation, &mut found);
                 creators::check_ends(operation, &mut found);

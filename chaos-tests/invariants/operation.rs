@@ -16,6 +16,8 @@ pub(crate) struct Operation<'a> {
     pub(crate) op: &'a Op,
     /// Entries of the audited commands around the operation, the innermost first.
     pub(crate) entries: Vec<&'a AuditEntry>,
+    /// The audited commands themselves, in the same order.
+    pub(crate) audits: Vec<&'a Audited>,
     /// True if the caller's credential is limited to users or tags.
     pub(crate) is_limited: bool,
     /// True if the operation comes from the cluster itself or from one of its operators.
@@ -56,6 +58,7 @@ impl Step<'_> {
         let mut all = vec![Operation {
             op: DEADLINES,
             entries: Vec::new(),
+            audits: Vec::new(),
             is_limited: false,
             is_operator: true,
             caller: None,
@@ -80,6 +83,7 @@ impl Step<'_> {
             all.push(Operation {
                 op,
                 entries: audits.iter().filter_map(|audit| audit.entry.as_ref()).collect(),
+                audits,
                 is_limited: callers.iter().any(Authority::is_limited),
                 is_operator: callers
                     .first()

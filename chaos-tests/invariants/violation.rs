@@ -15,6 +15,8 @@ pub enum Invariant {
     References,
     /// A refused command changes nothing.
     Atomic,
+    /// A command takes effect only if its precondition holds.
+    Precondition,
     /// The state that apply has built equals the state that is loaded from its rows.
     Reload,
     /// The change of a command lists every difference that readers can see.
@@ -51,6 +53,7 @@ impl fmt::Display for Invariant {
             Self::Unique => "uniqueness",
             Self::References => "references",
             Self::Atomic => "atomicity",
+            Self::Precondition => "precondition",
             Self::Reload => "reload",
             Self::Change => "complete change",
             Self::Audit => "audit log",

@@ -69,3 +69,14 @@ pub mod state {
         include!(concat!(env!("OUT_DIR"), "/commands.rs"));
     }
 }
+
+impl state::v1::dependency::Part {
+    /// The version of the policy.
+    pub const POLICY: Self = Self::Section(state::v1::Section::Policy as i32);
+    /// The settings and the requestable groups.
+    pub const SETTINGS: Self = Self::Section(state::v1::Section::Settings as i32);
+    /// All users, with their access requests.
+    pub const USERS: Self = Self::Section(state::v1::Section::Users as i32);
+    /// All nodes with their approved routes, and all services.
+    pub const HOSTS: Self = Self::Section(state::v1::Section::Hosts as i32);
+}

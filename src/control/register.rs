@@ -279,6 +279,7 @@ impl Registration {
             ephemeral: self.request.ephemeral,
             source: self.session.peer.address.to_string(),
             requested_expiry_ms: self.requested_expiry_ms(),
+            is_new_node: false,
         });
         match control.cluster().propose(op).await {
             Ok(_) => {

@@ -26,7 +26,7 @@ const NEEDS_MAX: usize = 8;
 /// Source of commands. Equal seeds and states give equal commands.
 pub struct Generator {
     pub(super) mix: Mix,
-    earlier: Vec<State>,
+    pub(super) earlier: Vec<State>,
     secrets: Vec<SecretText>,
     pub(super) rng: RefCell<StdRng>,
     /// Secrets of the command that is being made.

@@ -178,6 +178,7 @@ impl Draw<'_> {
                 trust: Some(self.maybe(10, || self.trust()).unwrap_or(trust)),
                 valid_until_ms: self.expiry_ms(),
             }),
+            precondition: self.precondition(None),
         })
     }
 

@@ -18,6 +18,7 @@ mod logins;
 mod mix;
 mod nodes;
 mod policy;
+mod preconditions;
 pub mod reflect;
 mod rights;
 mod services;

@@ -156,6 +156,7 @@ impl Draw<'_> {
             ephemeral: self.chance(10),
             requested_expiry_ms: self.maybe(10, || self.expiry_ms()),
             source: "192.0.2.7".to_owned(),
+            is_new_node: self.chance(20),
         })
     }
 

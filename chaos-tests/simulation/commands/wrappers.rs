@@ -102,6 +102,8 @@ impl Draw<'_> {
         Box::new(v1::Audited {
             command: Some(Box::new(Command { op: Some(op) })),
             entry: Some(self.audit_entry()),
+            precondition: self
+                .precondition(caller.as_ref().and_then(|caller| caller.credential.as_ref())),
             caller,
         })
     }

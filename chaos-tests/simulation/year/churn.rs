@@ -72,6 +72,7 @@ impl Churn {
                 ..Default::default()
             }),
             caller: None,
+            precondition: None,
         };
         Ok(self.apply(Op::Audited(Box::new(audited)))?.id)
     }

@@ -152,6 +152,7 @@ pub(super) async fn grant(
         tags,
         id_token: exchange.as_ref().map(|exchange| exchange.proof.clone()),
         tailnet_id,
+        precondition: None,
     });
     let stored = match exchange {
         Some(exchange) => api.cluster.propose_audited(op, exchange.event).await,

@@ -27,6 +27,7 @@ impl AuditEvent {
             command: Some(Box::new(pb::Command { op: Some(op) })),
             entry: Some(self.entry(replica, None)),
             caller,
+            precondition: None,
         }))
     }
 

@@ -10,6 +10,7 @@
 
 mod batch;
 pub(crate) mod commands;
+pub(crate) mod precondition;
 pub(crate) mod result;
 pub(crate) mod txn;
 
@@ -163,13 +164,14 @@ impl Txn<'_> {
         let (Some(op), Some(entry)) = (op, &audited.entry) else {
             return Err(refuse(RefusalCode::Invalid, reason::audited_command_incomplete()));
         };
+        let credential = audited.caller.as_ref().and_then(|caller| caller.credential.as_ref());
+        self.check_precondition(credential, audited.precondition.as_ref())?;
         let before = self.state.clone();
         let done = match &audited.caller {
             Some(caller) => self.dispatch_as(caller, &entry.actor, op),
             None => self.dispatch(op),
         }?;
         // `tailscale up --client-id` creates a key for each join.
-        let credential = audited.caller.as_ref().and_then(|caller| caller.credential.as_ref());
         let is_of_joins =
             matches!((credential, op), (Some(Credential::OauthToken(_)), Op::CreatePreAuthKey(_)));
         self.audit(entry, &before, done, is_of_joins)

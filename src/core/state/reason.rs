@@ -416,6 +416,7 @@ hydrascale_machine::reasons! {
     subscription_unknown(name) "unknown subscription {name}";
     successor_invalid(id) "user {id} cannot take over: choose another user, who is not suspended";
     suspension_source_unknown() "the suspension has no known source";
+    state_changed() "the state was changed in the meantime: try again";
     tag_not_lower_case(tag) "tag should be lowercase: {tag:?}";
     tag_retired(tag)
         "{tag} has been removed from tagOwners, so no new node can have it: ask an administrator \

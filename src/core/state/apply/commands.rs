@@ -117,7 +117,7 @@ commands! {
     // Authentication and tokens
     RecordApiKeyUses => record_api_key_uses, MIN, Tailnet, Ready, Unlimited,      Admin, Own;
     SetSecretHash    => set_secret_hash,     MIN, Tailnet, Ready, Unlimited,      Admin, Own;
-    CreateOauthToken => create_oauth_token,  MIN, Tailnet, Open,  Unlimited,      Admin, Own;
+    CreateOauthToken => create_oauth_token,  by(token_level), Tailnet, Open, Unlimited, Admin, Own;
     StartCliLogin    => start_cli_login,     MIN, Tailnet, Ready, Unlimited,      Admin, Own;
     DecideCliLogin   => decide_cli_login,    MIN, Tailnet, Ready, Unlimited,      Admin, Own;
     RedeemCliLogin   => redeem_cli_login,    MIN, Tailnet, Open,  Unlimited,      Admin, Own;
@@ -126,7 +126,7 @@ commands! {
 
     // Node logins
     RegisterNode => register_node, MIN, Tailnet, Open,  Unlimited,      Registration, Shared;
-    StartLogin   => start_login,   MIN, Tailnet, Open,  Write(Devices), Registration, Own;
+    StartLogin   => start_login,   by(login_level), Tailnet, Open, Write(Devices), Registration, Own;
     ApproveLogin => approve_login, MIN, Tailnet, Ready, Write(Devices), Admin,        Own;
     RejectLogin  => reject_login,  MIN, Tailnet, Ready, Write(Devices), Admin,        Own;
     LogoutNode   => logout_node,   MIN, Tailnet, Ready, Unlimited,      Admin,        Own;
@@ -212,7 +212,16 @@ fn batch_level(batch: &v1::Batch) -> u32 {
 }
 
 fn audited_level(audited: &v1::Audited) -> u32 {
-    audited_op(audited).map_or(MIN, required_level)
+    let own = if audited.precondition.is_some() { LEVEL_0_2 } else { MIN };
+    audited_op(audited).map_or(MIN, required_level).max(own)
+}
+
+const fn token_level(op: &v1::CreateOauthToken) -> u32 {
+    if op.precondition.is_some() { LEVEL_0_2 } else { MIN }
+}
+
+const fn login_level(op: &v1::StartLogin) -> u32 {
+    if op.is_new_node { LEVEL_0_2 } else { MIN }
 }
 
 fn alarm_level(op: &v1::SetAlarm) -> u32 {

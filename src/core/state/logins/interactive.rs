@@ -56,6 +56,7 @@ impl Codec for PendingLogin {
                 ephemeral: self.ephemeral,
                 source: self.source.map(|ip| ip.to_string()).unwrap_or_default(),
                 requested_expiry_ms: self.requested_expiry.map(|at| at.unix_ms()),
+                is_new_node: false,
             }),
             created_at_ms: self.created_at.unix_ms(),
             approved_node_id: self.approved_node.map(|id| id.0),

@@ -9,6 +9,7 @@ use hydrascale_proto::state::v1::caller::Credential;
 use hydrascale_proto::state::v1::{OauthClientRow, OauthTokenRow, TagGrant};
 use hydrascale_types::UserId;
 
+use crate::apply::precondition::Digest;
 use crate::reason::{self, Reason};
 use crate::rights::{Area, Rights};
 use crate::{ApiKey, Entity, State, User, UserRole};
@@ -274,6 +275,16 @@ impl Authority {
 
     fn has_tag(&self, tag: &str) -> bool {
         self.tags.as_ref().is_none_or(|tags| tags.contains(tag))
+    }
+
+    /// Adds every field to the digest of a precondition.
+    pub(crate) fn hash_into(&self, digest: &mut Digest) {
+        let Self { rights, roles, user, is_session, tags, users } = self;
+        digest.values([rights, roles]);
+        digest.values([*is_session, tags.is_some(), users.is_some()]);
+        digest.values(user);
+        digest.values(tags.iter().flatten());
+        digest.values(users.iter().flatten());
     }
 
     pub(crate) fn limit_text(&self) -> String {

@@ -39,6 +39,7 @@ pub(crate) fn token(client: usize, number: usize) -> Op {
         scopes: vec!["dns".into()],
         tags: vec!["tag:a".into()],
         id_token: None,
+        precondition: None,
     })
 }
 

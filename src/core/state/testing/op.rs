@@ -166,6 +166,7 @@ pub fn with_caller(credential: Credential, op: impl Into<Op>) -> Op {
         command: Some(Box::new(v1::Command { op: Some(op.into()) })),
         entry: Some(entry),
         caller: Some(caller),
+        precondition: None,
     }))
 }
 

@@ -20,6 +20,7 @@ mod lock;
 mod oauth;
 mod overrides;
 mod paths;
+mod preconditions;
 mod rights;
 mod routers;
 mod scim;
@@ -45,7 +46,7 @@ use crate::{ApplyContext, State};
 type Scenario = fn() -> Tailnet;
 
 /// Files of the recorded logs, and the scenarios that they contain.
-const LOGS: [(&str, Scenario); 23] = [
+const LOGS: [(&str, Scenario); 24] = [
     ("commands.log", scenario),
     ("commands_admin.log", admin::scenario),
     ("commands_oauth.log", oauth::scenario),
@@ -64,6 +65,7 @@ const LOGS: [(&str, Scenario); 23] = [
     ("commands_overrides.log", overrides::scenario),
     ("commands_settings.log", settings::scenario),
     ("commands_paths.log", paths::scenario),
+    ("commands_preconditions.log", preconditions::scenario),
     ("commands_dns.log", dns::scenario),
     ("commands_rights.log", rights::scenario),
     ("commands_routers.log", routers::scenario),

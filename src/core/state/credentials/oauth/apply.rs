@@ -113,6 +113,7 @@ impl Txn<'_> {
     }
 
     pub(crate) fn create_oauth_token(&mut self, op: &CreateOauthToken) -> OpResult {
+        self.check_precondition(None, op.precondition.as_ref())?;
         self.check_id_token(op)?;
         self.use_client(&op.client_id)?;
         let secret_hash = checked_secret(&op.prefix, &op.secret_hash)?;

@@ -6,6 +6,7 @@ use hydrascale_proto::state::v1::{
 };
 use hydrascale_types::{NodeId, UserId};
 
+use crate::apply::precondition::state_changed;
 use crate::apply::result::{OpResult, done, invalid, no_such_login, refuse};
 use crate::apply::txn::Txn;
 use crate::logins::admit::{Credential, Registration, machine_mismatch, read_keys};
@@ -23,6 +24,12 @@ impl Txn<'_> {
         let auth_id: AuthId = op.auth_id.parse().map_err(|_| invalid(reason::auth_id_invalid()))?;
         let (machine_key, node_key, capver) = read_keys(&op.machine_key, &op.node_key, op.capver)?;
         let holder = self.state.node_by_node_key(&node_key);
+        if op.is_new_node && holder.is_some() {
+            return Err(state_changed());
+        }
+        if op.is_new_node && (self.is_foreign)(&node_key) {
+            return Err(refuse(RefusalCode::Precondition, reason::node_key_foreign()));
+        }
         if holder.is_some_and(|node| node.machine_key != machine_key) {
             return Err(machine_mismatch());
         }

@@ -23,6 +23,7 @@ pub(super) fn scenario() -> Tailnet {
         caller: None,
         command: Some(Box::new(v1::Command { op })),
         entry: Some(entry.clone()),
+        precondition: None,
     })));
     let entries = vec![v1::AuditEntry { refusal: Some("forbidden".into()), ..entry }];
     net.ok(Op::RecordAudit(v1::RecordAudit { entries }));
@@ -46,6 +47,7 @@ fn audited(net: &mut Tailnet, op: Op) {
         caller: None,
         command: Some(Box::new(v1::Command { op: Some(op) })),
         entry: Some(entry),
+        precondition: None,
     })));
 }
 
