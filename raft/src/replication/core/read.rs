@@ -1,4 +1,8 @@
-//! Linearizable reads on any replica. One request to the leader serves all waiting reads.
+//! Linearizable reads on any replica. One request to the leader serves all waiting reads, and
+//! requests overlap if the leader or its quorum is far away.
+
+mod quorum;
+mod rounds;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,8 +18,9 @@ use super::Core;
 use crate::ReadError;
 use crate::replication::network::ConnectionClass;
 
-/// Maximum number of reads served by one request to the leader; further reads stay in the queue.
-const BATCH_MAX: usize = 4096;
+/// Time for which a read waits for an earlier round before it starts its own. It is longer than a
+/// round in one data centre, and short against one between regions.
+const OVERLAP_AFTER: Duration = Duration::from_millis(5);
 
 /// Maximum number of reads queued for the next request.
 pub(crate) const QUEUE: usize = 4096;
@@ -83,9 +88,17 @@ impl Core {
         if self.is_quiet.load(Ordering::Relaxed) {
             return ReadIndexResult::Unavailable("the leader reaches no majority".to_owned());
         }
-        let confirming = self.raft.get_read_linearizer(ReadPolicy::ReadIndex);
+        let confirming = async {
+            tokio::select! {
+                biased;
+                confirmed = self.raft.get_read_linearizer(ReadPolicy::ReadIndex) => {
+                    confirmed.map(|linearizer| linearizer.read_log_id().index())
+                }
+                Some(index) = self.ask_voters(timeout) => Ok(index),
+            }
+        };
         match tokio::time::timeout(timeout, confirming).await {
-            Ok(Ok(confirmed)) => ReadIndexResult::Index(confirmed.read_log_id().index()),
+            Ok(Ok(index)) => ReadIndexResult::Index(index),
             Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
                 ReadIndexResult::NotLeader {
                     leader: forward.leader_id.filter(|id| *id != self.id()),
@@ -143,43 +156,31 @@ impl Core {
 
 /// Serves reads until the replica stops. A request to the leader covers all reads that arrived
 /// before it was sent.
-pub(crate) async fn serve_reads(core: Arc<Core>, mut requests: mpsc::Receiver<ReadRequest>) {
-    let mut waiting: Vec<ReadRequest> = Vec::new();
-    loop {
-        if waiting.is_empty() {
-            let Some(request) = requests.recv().await else {
-                return;
-            };
-            waiting.push(request);
-        }
-        while waiting.len() < BATCH_MAX {
-            let Ok(request) = requests.try_recv() else {
-                break;
-            };
-            waiting.push(request);
-        }
-        let leader = core.leader();
-        let reason = match core.confirm().await {
-            ReadIndexResult::Index(index) => {
-                for request in waiting.drain(..) {
-                    // Fails if the caller no longer waits.
-                    let _ = request.answer.send(Ok(index));
-                }
-                continue;
+pub(crate) async fn serve_reads(core: Arc<Core>, requests: mpsc::Receiver<ReadRequest>) {
+    rounds::run(requests, |batch| serve_batch(&core, batch)).await;
+}
+
+/// Runs one round, and returns the reads that need another one.
+async fn serve_batch(core: &Core, batch: Vec<ReadRequest>) -> Vec<ReadRequest> {
+    let leader = core.leader();
+    let reason = match core.confirm().await {
+        ReadIndexResult::Index(index) => {
+            for request in batch {
+                // Fails if the caller no longer waits.
+                let _ = request.answer.send(Ok(index));
             }
-            ReadIndexResult::NotLeader { .. } => {
-                "the contacted replica is not the leader".to_owned()
-            }
-            ReadIndexResult::Unavailable(reason) => reason,
-        };
-        let now = Instant::now();
-        for request in std::mem::take(&mut waiting) {
-            if request.deadline > now && !request.answer.is_closed() {
-                waiting.push(request);
-            } else {
-                let _ = request.answer.send(Err(ReadError::Unavailable { reason: reason.clone() }));
-            }
+            return Vec::new();
         }
-        core.await_other_leader(leader, core.timing.retry()).await;
+        ReadIndexResult::NotLeader { .. } => "the contacted replica is not the leader".to_owned(),
+        ReadIndexResult::Unavailable(reason) => reason,
+    };
+    let now = Instant::now();
+    let (waiting, expired): (Vec<_>, Vec<_>) = batch
+        .into_iter()
+        .partition(|request| request.deadline > now && !request.answer.is_closed());
+    for request in expired {
+        let _ = request.answer.send(Err(ReadError::Unavailable { reason: reason.clone() }));
     }
+    core.await_other_leader(leader, core.timing.retry()).await;
+    waiting
 }
