@@ -19,8 +19,8 @@ use super::handle::Cluster;
 use super::machine::Machine;
 use super::view::Applied;
 
-/// Maximum number of entries of all additional tailnets in flight. Each tailnet has only a few
-/// entries waiting for one of these places, so tailnets take turns.
+/// Maximum number of entries of all additional tailnets in flight. Each tailnet has a limited number
+/// of entries waiting for one of these places, so tailnets take turns.
 const IN_FLIGHT_MAX: usize = 64;
 /// Maximum number of tailnets whose deadlines one round processes.
 const TICKS_MAX: usize = 1024;

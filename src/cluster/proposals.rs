@@ -5,6 +5,7 @@ pub(crate) mod change_rate;
 #[cfg(test)]
 mod concurrent_tests;
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,8 +43,15 @@ const OP_OVERHEAD_BYTES: usize = 16;
 /// collected.
 const IN_FLIGHT_MAX: usize = 4;
 /// Maximum time that a proposal waits for the entries in flight, to share its entry with others.
-/// It is longer than a commit in one data centre, and short against one between continents.
+/// It is longer than a commit in one data centre.
 const GATHER_MAX: Duration = Duration::from_millis(10);
+/// Commit times of a cluster in several regions. Waiting for another entry would add up to a round
+/// there, so administration is pipelined. A longer commit means a fault or an overloaded link.
+const DISTANT_COMMITS: Range<Duration> = Duration::from_millis(30)..Duration::from_secs(1);
+/// Maximum number of pipelined entries in flight. They are spread over the time of a commit.
+const PIPELINED_MAX: u32 = 64;
+/// Size of a proposal up to which it is pipelined, in bytes; keeps large policies from piling up.
+const PIPELINED_BYTES_MAX: usize = 8 * 1024;
 /// Time that a report waits for others: the first request of a client causes two at once.
 const REPORT_DELAY: Duration = Duration::from_millis(1);
 /// Minimum time between two entries of reports that are not full. Map streams batch changes for as
@@ -152,6 +160,14 @@ impl Proposals {
 
 const STOPPING: &str = "this replica is shutting down";
 
+/// Entry that is no longer in flight.
+#[derive(Clone, Copy, Default)]
+struct Commit {
+    /// Number of its proposals.
+    size: usize,
+    time: Duration,
+}
+
 /// Takes queued proposals in order and sends them in batches.
 struct Batcher {
     kind: Queue,
@@ -161,6 +177,10 @@ struct Batcher {
     /// Number of proposals that were in progress at the last commit, and its time.
     round: usize,
     committed_at: Instant,
+    /// Duration of the last commit.
+    commit_time: Duration,
+    /// Time at which the last entry was sent.
+    sent_at: Instant,
     /// Time before which reports are sent only in full batches.
     quiet_until: Instant,
     metrics: ClusterMetrics,
@@ -174,19 +194,21 @@ impl Batcher {
             next: None,
             round: 0,
             committed_at: Instant::now(),
+            commit_time: Duration::ZERO,
+            sent_at: Instant::now(),
             quiet_until: Instant::now(),
             metrics,
         }
     }
 
     async fn run(mut self, consensus: Arc<dyn Consensus>) {
-        let slots = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
+        let slots = Arc::new(Semaphore::new(PIPELINED_MAX as usize));
         let mut in_flight = JoinSet::new();
         loop {
             let first = tokio::select! {
                 biased;
                 Some(finished) = in_flight.join_next() => {
-                    self.note_commit(joined(finished).unwrap_or(0));
+                    self.note_commit(joined(finished).unwrap_or_default(), 0);
                     continue;
                 }
                 first = self.next_queued() => first,
@@ -194,8 +216,14 @@ impl Batcher {
             let Some(first) = first else {
                 return;
             };
-            self.gather(first.queued_at, &mut in_flight).await;
-            let acquiring = Arc::clone(&slots).acquire_owned();
+            let weight = if self.is_pipelined(&first) {
+                self.pace().await;
+                1
+            } else {
+                self.gather(first.queued_at, &mut in_flight).await;
+                PIPELINED_MAX / IN_FLIGHT_MAX as u32
+            };
+            let acquiring = Arc::clone(&slots).acquire_many_owned(weight);
             let slot = match timeout_at(first.queued_at + QUEUE_WAIT_MAX, acquiring).await {
                 Ok(Ok(slot)) => slot,
                 Ok(Err(_)) => return,
@@ -211,19 +239,35 @@ impl Batcher {
             let consensus = Arc::clone(&consensus);
             let metrics = self.metrics.clone();
             let span = span_of(&batch);
+            let sent_at = Instant::now();
+            self.sent_at = sent_at;
             let sending = async move {
                 let size = batch.len();
                 send(&*consensus, batch, &metrics).await;
                 drop(slot);
-                size
+                Commit { size, time: sent_at.elapsed() }
             };
             in_flight.spawn(sending.instrument(span));
         }
     }
 
+    fn is_pipelined(&self, first: &QueuedProposal) -> bool {
+        self.kind == Queue::Admin
+            && first.bytes <= PIPELINED_BYTES_MAX
+            && DISTANT_COMMITS.contains(&self.commit_time)
+    }
+
+    /// Keeps pipelined entries far enough apart that a slot is free for each.
+    async fn pace(&self) {
+        let due = self.sent_at + self.commit_time / PIPELINED_MAX;
+        if due > Instant::now() && self.queued() < BATCH_OPS_MAX {
+            sleep_until(due).await;
+        }
+    }
+
     /// Waits for proposals that can share the entry of the one that was queued at `queued_at`. Each
     /// entry costs every replica messages and a sync, whatever its size.
-    async fn gather(&mut self, queued_at: Instant, in_flight: &mut JoinSet<usize>) {
+    async fn gather(&mut self, queued_at: Instant, in_flight: &mut JoinSet<Commit>) {
         match self.kind {
             Queue::Admin => self.await_commits(queued_at + GATHER_MAX, in_flight).await,
             Queue::Registration => {
@@ -248,11 +292,11 @@ impl Batcher {
     }
 
     /// Waits for the entries in flight until `deadline`, unless a full batch is queued.
-    async fn await_commits(&mut self, deadline: Instant, in_flight: &mut JoinSet<usize>) {
+    async fn await_commits(&mut self, deadline: Instant, in_flight: &mut JoinSet<Commit>) {
         while self.queued() < BATCH_OPS_MAX
             && let Ok(Some(finished)) = timeout_at(deadline, in_flight.join_next()).await
         {
-            self.note_commit(joined(finished).unwrap_or(0) + self.queued());
+            self.note_commit(joined(finished).unwrap_or_default(), self.queued());
         }
     }
 
@@ -261,8 +305,10 @@ impl Batcher {
         self.incoming.len() + 1
     }
 
-    fn note_commit(&mut self, in_progress: usize) {
-        (self.round, self.committed_at) = (in_progress, Instant::now());
+    fn note_commit(&mut self, commit: Commit, queued: usize) {
+        self.round = commit.size + queued;
+        self.committed_at = Instant::now();
+        self.commit_time = commit.time;
     }
 
     /// Returns the next proposal whose caller still waits; `None` if there will be no more.

@@ -322,3 +322,21 @@ async fn registrations_wait_for_others_only_after_a_commit_of_several() {
     futures::future::join_all([1, 1, 1, 3, 6, 9, 100, 103].map(register_after)).await;
     assert_eq!(log.entries(), [3, 3, 1, 1]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn writers_far_from_the_leader_do_not_wait_for_each_other() {
+    let log = Gated::new(0);
+    let cluster = cluster(&log);
+    let commit = async {
+        sleep(Duration::from_millis(150)).await;
+        log.gate.add_permits(1);
+    };
+    tokio::join!(cluster.ok(op::tick()), commit);
+    let mut tasks = JoinSet::new();
+    for _ in 0..100 {
+        let cluster = cluster.clone();
+        tasks.spawn(async move { cluster.propose(op::tick()).await });
+        sleep(Duration::from_millis(3)).await;
+    }
+    assert_eq!(log.entries()[1..], [1; 64]);
+}
