@@ -26,7 +26,7 @@ impl Cluster {
         event: AuditEvent,
     ) -> Result<pb::Done, ProposeError> {
         let op = self.admit(op).await?;
-        self.inner.proposals.propose(event.attach(op, self.replica_id(), None)).await
+        self.inner.proposals.propose(event.attach(op, self.replica_id(), None, None)).await
     }
 
     /// Records a request whose effect is not a command, before it is executed. If the log does not

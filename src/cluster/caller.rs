@@ -1,7 +1,7 @@
 //! Proposals on behalf of a caller.
 
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{Caller, Done, TagGrant};
+use hydrascale_proto::state::v1::{Caller, Done, Precondition, TagGrant};
 use hydrascale_state::{Authority, State, is_policy_changed};
 
 use super::error::ProposeError;
@@ -30,12 +30,23 @@ impl Cluster {
     /// As [`Self::propose`].
     pub async fn propose_for(
         &self,
+        caller: Caller,
+        op: Op,
+        event: &AuditEvent,
+    ) -> Result<Done, ProposeError> {
+        self.propose_if(None, caller, op, event).await
+    }
+
+    pub(super) async fn propose_if(
+        &self,
+        precondition: Option<Precondition>,
         mut caller: Caller,
         op: Op,
         event: &AuditEvent,
     ) -> Result<Done, ProposeError> {
         let propose = |op, caller| {
-            (self.inner.proposals).propose(event.attach(op, self.replica_id(), Some(caller)))
+            let audited = event.attach(op, self.replica_id(), Some(caller), precondition.clone());
+            self.inner.proposals.propose(audited)
         };
         let op = self.admit(op).await?;
         let mut attempts = 0;

@@ -8,6 +8,7 @@
 mod acme;
 mod additional;
 mod administration;
+mod attempt;
 mod audit;
 pub mod backup;
 mod caller;
@@ -38,6 +39,7 @@ mod stale_service;
 pub mod testing;
 mod view;
 
+pub use self::attempt::Attempt;
 pub use self::audit::event::AuditEvent;
 pub use self::conflicts::{Place, QUESTION_BYTES_MAX, anonymous_question, read_introduction};
 pub use self::consensus::{BackupBytes, Consensus, MemberChange, SealingPlan};

@@ -34,6 +34,8 @@ struct Log {
     is_cut_off: bool,
     /// Number of committed entries that no replica has applied yet.
     behind: u64,
+    /// Number of proposals and linearizable reads of the lagging replicas.
+    lagging_rounds: u64,
     /// Membership, leader and feature level.
     status: Status,
     tokens: Vec<JoinTokenStatus>,
@@ -155,6 +157,7 @@ impl LocalControl {
             loses_outcomes: false,
             is_cut_off: false,
             behind: 0,
+            lagging_rounds: 0,
             status: Status {
                 cluster_id: "local".to_owned(),
                 incarnation: 1,
@@ -187,6 +190,11 @@ impl LocalControl {
     /// linearizably.
     pub async fn join_lagging(&self, id: ReplicaId) -> Result<Cluster, ProposeError> {
         self.join_with(id, &Arc::new(Machine::new())).await
+    }
+
+    /// Returns the number of consensus rounds of the lagging replicas since the last call.
+    pub fn take_rounds(&self) -> u64 {
+        std::mem::take(&mut self.log.lock().lagging_rounds)
     }
 
     async fn join_with(
@@ -280,8 +288,13 @@ struct LocalConsensus {
 }
 
 impl LocalConsensus {
+    fn is_lagging(&self) -> bool {
+        !Arc::ptr_eq(&self.machine, &self.control.machine)
+    }
+
     fn commit(&self, command: Bytes) -> Result<Bytes, ProposeError> {
         let mut log = self.control.log.lock();
+        log.lagging_rounds += u64::from(self.is_lagging());
         log.check_leader().map_err(|error| ProposeError::Unavailable { reason: error.reason })?;
         let context = ApplyContext {
             index: log.entries.len() as u64 + 1,
@@ -298,7 +311,8 @@ impl LocalConsensus {
     }
 
     fn read(&self) -> Result<u64, ReadError> {
-        let log = self.control.log.lock();
+        let mut log = self.control.log.lock();
+        log.lagging_rounds += u64::from(self.is_lagging());
         log.check_leader()?;
         if log.behind > 0 {
             return Err(ReadError { reason: "this replica is behind".to_owned() });
@@ -340,8 +354,7 @@ impl Consensus for LocalConsensus {
 
     fn refresh(&self) -> BoxFuture<'_, bool> {
         // A lagging replica keeps lagging, however long a test takes.
-        let is_lagging = !Arc::ptr_eq(&self.machine, &self.control.machine);
-        async move { !is_lagging && self.read().is_ok() }.boxed()
+        async move { !self.is_lagging() && self.read().is_ok() }.boxed()
     }
 
     fn status(&self) -> Status {

@@ -22,12 +22,18 @@ pub struct AuditEvent {
 
 impl AuditEvent {
     /// Returns the operation that applies `op` and records this event.
-    pub(crate) fn attach(&self, op: Op, replica: ReplicaId, caller: Option<pb::Caller>) -> Op {
+    pub(crate) fn attach(
+        &self,
+        op: Op,
+        replica: ReplicaId,
+        caller: Option<pb::Caller>,
+        precondition: Option<pb::Precondition>,
+    ) -> Op {
         Op::Audited(Box::new(pb::Audited {
             command: Some(Box::new(pb::Command { op: Some(op) })),
             entry: Some(self.entry(replica, None)),
             caller,
-            precondition: None,
+            precondition,
         }))
     }
 
