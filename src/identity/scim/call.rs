@@ -5,10 +5,11 @@ use std::time::SystemTime;
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::Response;
-use hydrascale_cluster::{AuditEvent, Cluster, ProposeError};
-use hydrascale_config::ProviderConfig;
+use hydrascale_cluster::{Attempt, AuditEvent, Cluster, ProposeError};
+use hydrascale_config::{ProviderConfig, ScimToken};
+use hydrascale_proto::state::v1::ScimId;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_state::{Directory, State};
+use hydrascale_state::{Directory, Part, State};
 use hydrascale_types::Timestamp;
 use serde_json::{Value, json};
 
@@ -20,19 +21,32 @@ use super::schema::{ENTERPRISE, ResourceType};
 const ID_RANDOM_BITS: u32 = 21;
 
 /// Handle with which a handler can propose only together with an audit record.
-pub(super) struct AuditedCluster(Cluster);
+pub(super) struct AuditedCluster {
+    cluster: Cluster,
+    attempt: Arc<Attempt>,
+}
 
 impl AuditedCluster {
-    pub(super) fn new(cluster: &Cluster) -> Self {
-        Self(cluster.clone())
+    pub(super) fn new(cluster: &Cluster, attempt: Arc<Attempt>) -> Self {
+        Self { cluster: cluster.clone(), attempt }
     }
 
+    /// Returns the state. A command that follows depends on all of it.
     pub(super) fn state(&self) -> Arc<State> {
-        self.0.state()
+        self.attempt.depend_on_everything();
+        self.state_for([])
+    }
+
+    /// Returns the state, for a command that depends only on `parts`.
+    pub(super) fn state_for(&self, parts: impl IntoIterator<Item = Part>) -> Arc<State> {
+        match self.attempt.is_current() {
+            true => self.cluster.state(),
+            false => self.attempt.state_for(parts),
+        }
     }
 
     pub(super) fn audit_refusal(&self, event: AuditEvent, reason: &str) {
-        self.0.audit_refusal(event, reason);
+        self.cluster.audit_refusal(event, reason);
     }
 }
 
@@ -45,7 +59,7 @@ pub(super) struct Call {
     /// URL of `/scim/v2`.
     pub(super) base: String,
     pub(super) resource: ResourceType,
-    pub(super) query: Query,
+    pub(super) query: Arc<Query>,
     /// Actor and source of the request.
     pub(super) event: AuditEvent,
 }
@@ -56,6 +70,22 @@ impl Call {
         state.scim().of(&self.provider.name)
     }
 
+    pub(super) fn scim_id(&self, id: u64) -> ScimId {
+        ScimId { provider: self.provider.name.clone(), id }
+    }
+
+    /// Refuses the token of an additional tailnet unless the state still has it. The providers that
+    /// authenticated the request follow the state with a delay.
+    pub(super) fn check_token(&self) -> Result<(), ScimError> {
+        let state = self.cluster.state_for([]);
+        let token = self.provider.scim.as_ref().map(|scim| &scim.token);
+        let (Some(entry), Some(ScimToken::Hash(hash))) = (state.entry(), token) else {
+            return Ok(());
+        };
+        let is_stored = entry.providers.iter().any(|stored| *hash == stored.scim_token_hash[..]);
+        (is_stored && !state.is_closed()).then_some(()).ok_or(ScimError::Token)
+    }
+
     pub(super) async fn propose(
         &self,
         op: Op,
@@ -63,7 +93,7 @@ impl Call {
         target: String,
     ) -> Result<(), ProposeError> {
         let event = AuditEvent { action: action.to_owned(), target, ..self.event.clone() };
-        self.cluster.0.propose_audited(op, event).await.map(drop)
+        self.cluster.attempt.propose_audited(op, &event).await.map(drop)
     }
 
     pub(super) fn not_found(&self, id: u64) -> ScimError {

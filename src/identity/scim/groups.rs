@@ -6,7 +6,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{DeleteScimGroup, PutScimGroup, ScimGroupRow, ScimName};
-use hydrascale_state::Directory;
+use hydrascale_state::{Directory, Part};
 use serde_json::{Map, Value, json};
 
 use super::call::{Call, format_id, new_id, parse_id};
@@ -73,7 +73,8 @@ pub(super) async fn patch(
 }
 
 pub(super) async fn delete(call: &Call, id: u64) -> Result<Response, ScimError> {
-    let group = call.directory(&call.cluster.state()).group(id).cloned();
+    let state = call.cluster.state_for([Part::ScimGroup(call.scim_id(id))]);
+    let group = call.directory(&state).group(id).cloned();
     let name = group.ok_or_else(|| call.not_found(id))?.display_name;
     let provider = Some(call.provider.scim_provider());
     let op = Op::DeleteScimGroup(DeleteScimGroup { provider, id });
@@ -115,7 +116,10 @@ fn command(call: &Call, id: u64, operations: &[Operation]) -> Result<PutScimGrou
             op.name = Some(ScimName { text, lowercase });
         }
     }
-    let state = call.cluster.state();
+    let users =
+        members.keys().filter_map(|text| Some(Part::ScimUser(call.scim_id(parse_id(text)?))));
+    let replaced = op.remove_others.then(|| Part::ScimMembers(call.scim_id(id)));
+    let state = call.cluster.state_for(users.chain(replaced));
     let directory = call.directory(&state);
     // An unknown member must not hold back a removal.
     let removes = (op.remove_others && directory.members(id).next().is_some())
@@ -177,7 +181,8 @@ fn selected_ids(filter: &Filter) -> Option<Vec<&str>> {
 
 async fn store(call: &Call, op: PutScimGroup) -> Result<(), ScimError> {
     let action = if op.create { "scim.group.create" } else { "scim.group.update" };
-    let target = describe(call.directory(&call.cluster.state()), &op);
+    let state = call.cluster.state_for([Part::ScimGroup(call.scim_id(op.id))]);
+    let target = describe(call.directory(&state), &op);
     Ok(call.propose(Op::PutScimGroup(op), action, target).await?)
 }
 

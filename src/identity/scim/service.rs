@@ -9,7 +9,7 @@ use axum::extract::{self, Path, Request, State};
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
-use hydrascale_cluster::{AuditEvent, Cluster};
+use hydrascale_cluster::{Attempt, AuditEvent, Cluster};
 use hydrascale_config::{OidcConfig, ProviderConfig};
 use hydrascale_net::acceptor::Connection;
 use hydrascale_net::client_address::{ClientAddress, report_refusal};
@@ -195,19 +195,27 @@ impl Service {
             (head.method.as_str(), id, Query::parse(resource, &params)?)
         };
         let providers = self.providers.get();
-        let issuers = providers.configs().map(|config| config.issuer.clone());
-        let call = Call {
-            cluster: AuditedCluster::new(&self.cluster),
-            provider,
-            issuers: issuers.collect(),
-            base: self.base.clone(),
-            resource,
-            query,
-            event,
+        let query = Arc::new(query);
+        let id = resource_id(resource, id)?;
+        let handle = |attempt| {
+            let call = Call {
+                cluster: AuditedCluster::new(&self.cluster, attempt),
+                provider: Arc::clone(&provider),
+                issuers: providers.configs().map(|config| config.issuer.clone()).collect(),
+                base: self.base.clone(),
+                resource,
+                query: Arc::clone(&query),
+                event: event.clone(),
+            };
+            let body = &body;
+            async move { dispatch(&call, method, id, body).await }
         };
         self.cluster.check_serving()?;
-        self.cluster.linearizable().await?;
-        dispatch(&call, method, resource_id(resource, id)?, &body).await
+        if method == "GET" {
+            let state = self.cluster.linearizable().await?;
+            return handle(Attempt::current(&self.cluster, state)).await;
+        }
+        self.cluster.attempt(handle).await?
     }
 }
 
@@ -217,6 +225,7 @@ async fn dispatch(
     id: Option<u64>,
     body: &Map<String, Value>,
 ) -> Result<Response, ScimError> {
+    call.check_token()?;
     match (call.resource, method, id) {
         (User, "GET", None) => Ok(users::list(call)),
         (User, "POST", None) => users::create(call, body).await,

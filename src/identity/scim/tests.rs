@@ -9,6 +9,7 @@ use axum::http::Request;
 use hydrascale_cluster::testing::{Start as _, Tailnet};
 use hydrascale_cluster::{Cluster, LocalControl};
 use hydrascale_config::{Config, Environment};
+use hydrascale_proto::state::v1::{TailnetProvider, UpdateTailnet};
 use hydrascale_types::{ReplicaId, Timestamp};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -106,6 +107,53 @@ async fn bad_requests_get_typed_errors() {
     assert_eq!(api.send("GET", "Users", Value::Null).await.0, 503);
 }
 
+#[tokio::test]
+async fn a_write_takes_one_round_on_a_replica_that_has_missed_other_writes() {
+    let api = Api::new().await;
+    let ann = api.user("ann").await;
+    api.user("bob").await;
+    let group = format!("Groups/{}", api.group("ops", &[]).await);
+    let user = format!("Users/{ann}");
+    let writes = [
+        ("POST", "Users", json!({"userName": "carol"}), 201),
+        ("PUT", &group, json!({"displayName": "dev", "members": [{"value": ann}]}), 200),
+        ("PUT", &user, json!({"userName": "ann", "active": false}), 200),
+        ("DELETE", &user, Value::Null, 204),
+        ("DELETE", &group, Value::Null, 204),
+    ];
+    for (number, (method, path, body, status)) in writes.into_iter().enumerate() {
+        api.user(&format!("other{number}")).await;
+        api.control.take_rounds();
+        assert_eq!(api.send(method, path, body).await.0, status);
+        assert_eq!(api.control.take_rounds(), 1, "{method} {path}");
+    }
+}
+
+#[tokio::test]
+async fn a_replica_that_lags_refuses_the_revoked_token_of_an_additional_tailnet() {
+    for (method, status) in [("GET", 200), ("POST", 201)] {
+        let api = Api::new().await;
+        let id = api.cluster.create_tailnet("acme").await.state().id();
+        let update = UpdateTailnet { id: id.0, ..UpdateTailnet::default() };
+        let put_provider = Some(TailnetProvider {
+            name: "default".to_owned(),
+            allowed_domains: vec!["acme.example".to_owned()],
+            scim_token_hash: blake3::hash(api.token.as_bytes()).as_bytes().to_vec().into(),
+            ..TailnetProvider::default()
+        });
+        api.cluster.ok(UpdateTailnet { put_provider, ..update.clone() }).await;
+        let acme = api.control.join_lagging(ReplicaId(3)).await.unwrap().open(id).unwrap();
+        let config = api.config.of_additional_tailnet(acme.state().entry().unwrap());
+        let providers = super::Providers::new(&config.oidc).into();
+        api.routers.lock().fill(router(&config.url, providers, &acme, &ScimMetrics::default()));
+        assert_eq!(api.send(method, "Users", json!({"userName": "ann"})).await.0, status);
+
+        let delete_provider = Some("default".to_owned());
+        api.cluster.ok(UpdateTailnet { delete_provider, ..update }).await;
+        assert_eq!(api.send(method, "Users", json!({"userName": "bob"})).await.0, 401);
+    }
+}
+
 /// Client whose requests go to the two replicas in turn.
 struct Api {
     cluster: Cluster,
@@ -113,6 +161,7 @@ struct Api {
     routers: parking_lot::Mutex<[Router; 2]>,
     token: String,
     dir: TempDir,
+    config: Config,
 }
 
 impl Api {
@@ -126,12 +175,13 @@ impl Api {
         let config = Config::from_text(&environment, &path, CONFIG).unwrap();
         let start = Timestamp::from_unix_ms(1_750_000_000_000);
         let (cluster, control) = Tailnet::builder().at(start).start().await;
+        cluster.finalize_upgrade().await.unwrap();
         let lagging = control.join_lagging(ReplicaId(2)).await.unwrap();
         let routers = [&cluster, &lagging].map(|replica| {
             let providers = super::Providers::new(&config.oidc).into();
             router(config.server_url.as_str(), providers, replica, &ScimMetrics::default())
         });
-        Self { cluster, control, routers: routers.into(), token: "a".repeat(32), dir }
+        Self { cluster, control, routers: routers.into(), token: "a".repeat(32), dir, config }
     }
 
     fn next_router(&self) -> Router {

@@ -5,7 +5,7 @@ use axum::response::{IntoResponse, Response};
 use hydrascale_cluster::ProposeError;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{PutScimUser, ScimIdentity, ScimLoginRow, ScimUserRow};
-use hydrascale_state::{ScimKey, State, provider_id};
+use hydrascale_state::{Part, ScimKey, provider_id};
 use serde_json::{Map, Value};
 
 use super::call::{Call, new_id, parse_id};
@@ -134,15 +134,17 @@ async fn store(call: &Call, user: &ScimUserRow, action: &str) -> Result<(), Prop
     let op = Op::PutScimUser(PutScimUser {
         provider: Some(call.provider.scim_provider()),
         user: Some(user.clone()),
-        imported: imported(call, &call.cluster.state(), user),
+        imported: imported(call, user),
     });
     call.propose(op, action, format!("user {}", user.name)).await
 }
 
 /// Returns the matching users of the provider who have never logged in at this cluster.
-fn imported(call: &Call, state: &State, user: &ScimUserRow) -> Vec<ScimLoginRow> {
+fn imported(call: &Call, user: &ScimUserRow) -> Vec<ScimLoginRow> {
     let prefix = provider_id(&call.provider.issuer, "");
     let exact = provider_id(&call.provider.issuer, &user.external_id);
+    let state =
+        call.cluster.state_for([Part::Account(exact.clone()), Part::Email(user.name.clone())]);
     let by_subject = state
         .user_by_provider_id(&exact)
         .map(|account| account.id)
@@ -156,7 +158,7 @@ fn imported(call: &Call, state: &State, user: &ScimUserRow) -> Vec<ScimLoginRow>
     let matching = state.users().filter(|account| {
         (Some(account.id) == by_subject || account.email.eq_ignore_ascii_case(&user.name))
             && is_own(&account.provider_id)
-            && call.directory(state).login(&account.provider_id).is_none()
+            && call.directory(&state).login(&account.provider_id).is_none()
     });
     let logins = matching.map(|account| ScimLoginRow {
         provider_id: account.provider_id.clone(),
@@ -173,7 +175,8 @@ fn imported(call: &Call, state: &State, user: &ScimUserRow) -> Vec<ScimLoginRow>
 }
 
 fn stored(call: &Call, id: u64) -> Result<ScimUserRow, ScimError> {
-    let user = call.directory(&call.cluster.state()).user(id).cloned();
+    let state = call.cluster.state_for([Part::ScimUser(call.scim_id(id))]);
+    let user = call.directory(&state).user(id).cloned();
     user.ok_or_else(|| call.not_found(id))
 }
 
