@@ -39,11 +39,11 @@ pub(super) async fn handle(
     tailnet: Option<&str>,
     body: RecvStream,
 ) -> Reply {
-    let registration = match read(session, tailnet, body).await {
+    let mut registration = match read(session, body).await {
         Ok(registration) => registration,
         Err(reply) => return reply,
     };
-    match registration.run().await {
+    match registration.run(tailnet).await {
         Ok(response) => {
             if !response.error.is_empty() {
                 session.log_refusal("register", &response.error);
@@ -57,11 +57,7 @@ pub(super) async fn handle(
     }
 }
 
-async fn read(
-    session: &Arc<Session>,
-    tailnet: Option<&str>,
-    body: RecvStream,
-) -> Result<Registration, Reply> {
+async fn read(session: &Arc<Session>, body: RecvStream) -> Result<Registration, Reply> {
     let body = session.read_body(body).await?;
     session.refuse_if_too_stale()?;
     let mut request: RegisterRequest = decode(&body)?;
@@ -90,11 +86,7 @@ async fn read(
         requested_tags = Vec::new();
         hostinfo_json = login_hostinfo::shorten(&hostinfo_json).unwrap_or_default();
     }
-    let chosen = session.for_registration(tailnet, &request).await?;
-    let session = chosen.map_err(|error| {
-        session.log_refusal("register", &error);
-        Reply::json(&answer::refused(error))
-    })?;
+    let session = Arc::clone(session);
     Ok(Registration { session, request, hostinfo_json, requested_tags, release })
 }
 
@@ -112,9 +104,46 @@ struct Registration {
 }
 
 impl Registration {
-    async fn run(&self) -> Result<RegisterResponse, Reply> {
+    async fn run(&mut self, tailnet: Option<&str>) -> Result<RegisterResponse, Reply> {
+        if let Some(response) = self.begin_without_read(tailnet).await? {
+            return Ok(response);
+        }
+        let chosen = self.session.for_registration(tailnet, &self.request).await?;
+        self.session = chosen.map_err(|error| {
+            self.session.log_refusal("register", &error);
+            Reply::json(&answer::refused(error))
+        })?;
         let response = self.take_step().await?;
         self.complete_lock(response).await
+    }
+
+    /// Starts the interactive login of a node that this replica does not know, on the condition that
+    /// the node is new. Returns `None` if the request must be decided on a current state.
+    async fn begin_without_read(
+        &mut self,
+        tailnet: Option<&str>,
+    ) -> Result<Option<RegisterResponse>, Reply> {
+        if self.request.auth_key().is_some() || !self.session.control.cluster().can_skip_read() {
+            return Ok(None);
+        }
+        let Some(session) = self.session.for_new_node(tailnet, &self.request).await else {
+            return Ok(None);
+        };
+        let control = &session.control;
+        let state = control.cluster().state();
+        let is_too_old = || old_clients::login_error(&session, self.release).is_some();
+        if self.decide(&state) != Step::Begin || is_too_old() {
+            return Ok(None);
+        }
+        control.admit_registration()?;
+        let outer = std::mem::replace(&mut self.session, Arc::clone(&session));
+        let response = self.begin(true).await?;
+        // The state is now current, and the minimum version may have been raised.
+        if response.auth_url.is_empty() || is_too_old() {
+            self.session = outer;
+            return Ok(None);
+        }
+        Ok(Some(response))
     }
 
     async fn take_step(&self) -> Result<RegisterResponse, Reply> {
@@ -159,7 +188,7 @@ impl Registration {
             }
             Step::Admit(key, known) => self.admit(&state, key, known).await,
             Step::Wait(auth_id) => self.wait(auth_id).await,
-            Step::Begin => self.begin().await,
+            Step::Begin => self.begin(false).await,
         }
     }
 
@@ -255,8 +284,9 @@ impl Registration {
         taken.inspect_err(|_| control.metrics().limit_hit(Limit::Logins))
     }
 
-    /// Starts an interactive login and returns its URL.
-    async fn begin(&self) -> Result<RegisterResponse, Reply> {
+    /// Starts an interactive login and returns its URL. With `is_new_node`, apply refuses it if a
+    /// node has its key.
+    async fn begin(&self, is_new_node: bool) -> Result<RegisterResponse, Reply> {
         let control = &self.session.control;
         let Some(hostinfo_json) = login_hostinfo::shorten(&self.hostinfo_json) else {
             control.metrics().limit_hit(Limit::HostinfoBytes);
@@ -279,7 +309,7 @@ impl Registration {
             ephemeral: self.request.ephemeral,
             source: self.session.peer.address.to_string(),
             requested_expiry_ms: self.requested_expiry_ms(),
-            is_new_node: false,
+            is_new_node,
         });
         match control.cluster().propose(op).await {
             Ok(_) => {
@@ -299,8 +329,13 @@ impl Registration {
             // From here on no decision is missed, because the state is read afterwards.
             decided.as_mut().enable();
             let mut state = control.cluster().state();
-            if !self.is_open(&state, &auth_id) {
-                // Decided, expired, or started on another replica a moment ago.
+            let is_admitted = state.node_by_node_key(&self.request.node_key).is_some_and(|node| {
+                state
+                    .pending_login(auth_id.as_str())
+                    .is_some_and(|login| login.approved_node == Some(node.id))
+            });
+            if !is_admitted && !self.is_open(&state, &auth_id) {
+                // Rejected, expired, or started on another replica a moment ago.
                 let newest = control.cluster().linearizable().await;
                 state = newest.map_err(|error| Reply::unavailable(error.to_string()))?;
             }
@@ -309,7 +344,7 @@ impl Registration {
                     Some(node) if node.machine_key == self.session.peer.machine_key => {
                         Ok(answer::authorized(&state, node))
                     }
-                    Some(_) | None => self.begin().await,
+                    Some(_) | None => self.begin(false).await,
                 };
             }
             self.session.wait_for_login(decided).await?;

@@ -50,6 +50,30 @@ impl Session {
         }
     }
 
+    /// Like [`Self::for_registration`] for a new node without an auth key, but never reads. Returns
+    /// `None` if a newer state could choose another tailnet for such a node.
+    pub(super) async fn for_new_node(
+        self: &Arc<Self>,
+        name: Option<&str>,
+        request: &RegisterRequest,
+    ) -> Option<Arc<Self>> {
+        let all = self.control.cluster().tailnets();
+        if !request.tailnet.is_empty()
+            || !request.followup.is_empty()
+            || all.holders(&Locator::Node(request.node_key)).next().is_some()
+        {
+            return None;
+        }
+        let id = match (name, request.old_node_key) {
+            (Some(name), _) => all.named(name)?.id(),
+            (None, Some(_)) => {
+                of_registration(&all, self.peer.machine_key, request, self.control.now())?
+            }
+            (None, None) => TailnetId::FIRST,
+        };
+        Some(self.enter(id).await)
+    }
+
     /// Returns the session in the tailnet of a map request. The first tailnet answers for a node that
     /// no tailnet has.
     pub(super) async fn for_map(

@@ -137,3 +137,21 @@ async fn logins_beyond_the_rate_are_told_to_come_back() {
     // All of them come from one address.
     assert!(server.control.metrics().limit_hits(Limit::SourceLogins) > 0);
 }
+
+#[tokio::test]
+async fn a_login_starts_in_one_round_but_not_for_a_node_that_was_just_admitted_elsewhere() {
+    let server = TestServer::start().await;
+    server.cluster.finalize_upgrade().await.unwrap();
+    let behind = server.lagging_sibling().await;
+    let user = server.create_user("ann").await;
+    let client = TestClient::new(1);
+    let session = client.dial(&behind).await;
+    let request = client.register_request(json!({}));
+    server.log.take_rounds();
+    let begun = session.register(&request).await;
+    assert_eq!(server.log.take_rounds(), 1);
+
+    server.approve(begun["AuthURL"].as_str().unwrap(), user).await;
+    assert_eq!(session.register(&request).await["MachineAuthorized"], true);
+    assert_eq!(server.cluster.state().pending_logins().count(), 1);
+}
