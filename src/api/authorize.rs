@@ -11,10 +11,10 @@ use hydrascale_api_types::Permission::{
     Any, Operate, Read, ReadKeys, ReadOwn, Write, WriteClients, WriteKeys, WriteOwn,
 };
 use hydrascale_api_types::Route;
-use hydrascale_cluster::AuditEvent;
+use hydrascale_cluster::{Attempt, AuditEvent};
 use hydrascale_net::client_address::ClientAddress;
-use hydrascale_state::State;
 use hydrascale_state::secret::PREFIX_DIGITS;
+use hydrascale_state::{Node, Part, User};
 use hydrascale_types::{NodeId, UserId};
 
 use super::call::Call;
@@ -28,7 +28,7 @@ const PARAMETER_BYTES_MAX: usize = 63;
 /// Passes a request to its handler if the caller has the route's permission.
 pub(super) async fn run(
     api: &ApiState,
-    state: &Arc<State>,
+    attempt: &Arc<Attempt>,
     caller: &Caller,
     route: &'static Route,
     mut request: Request,
@@ -37,7 +37,7 @@ pub(super) async fn run(
     let cluster = &api.cluster;
     let (action, permission) = (route.action, route.permission);
     let parameters = request.extract_parts::<RawPathParams>().await.ok();
-    let target = describe_target(state, action, parameters.as_ref());
+    let target = describe_target(attempt, action, parameters.as_ref());
     let source = request.extensions().get::<ClientAddress>();
     let event = AuditEvent {
         actor: caller.name.clone(),
@@ -46,7 +46,7 @@ pub(super) async fn run(
         target,
     };
     let mut allowed = check_permission(caller, route)
-        .and_then(|()| check_owner(state, caller, route, parameters.as_ref()));
+        .and_then(|()| check_owner(attempt, caller, route, parameters.as_ref()));
     if allowed.is_ok() && parameters.is_none() {
         allowed = Err(ApiError::bad_request("the path is not encoded in UTF-8").at("path"));
     }
@@ -56,11 +56,15 @@ pub(super) async fn run(
             if matches!(permission, Operate(_)) {
                 cluster.audit_request(&event).await;
             }
-            let call = Call::new(api, route, state, caller, &event, &request);
+            let call = Call::new(api, route, attempt, caller, &event, &request);
             request.extensions_mut().insert(call);
             next.run(request).await
         }
     };
+    // The response of an outdated attempt is discarded, and must leave no record.
+    if !matches!(attempt.confirm().await, Ok(true)) {
+        return response;
+    }
     let status = response.status();
     match response.extensions().get::<ApiError>() {
         Some(error) if error.is_audited_with_text() => {
@@ -109,7 +113,7 @@ fn name_field(route: &Route, response: Response) -> Response {
 /// Refuses a key that is limited to users or tags, unless the route supports the limit and its node
 /// is within it.
 fn check_owner(
-    state: &State,
+    attempt: &Attempt,
     caller: &Caller,
     route: &Route,
     parameters: Option<&RawPathParams>,
@@ -124,15 +128,14 @@ fn check_owner(
     let Some((_, id)) = id.filter(|_| caller.is_limited_key()) else {
         return Ok(());
     };
-    let node = id.parse().ok().and_then(|id| state.node(NodeId(id)));
-    match node {
+    match id.parse().ok().and_then(|id| node(attempt, id)) {
         Some(node) if caller.sees(node.user_id, &node.tags) => Ok(()),
         Some(_) | None => Err(ApiError::not_found(format!("there is no node {id:.20}"))),
     }
 }
 
 /// Describes the parameters of the path.
-fn describe_target(state: &State, action: &str, path: Option<&RawPathParams>) -> String {
+fn describe_target(attempt: &Attempt, action: &str, path: Option<&RawPathParams>) -> String {
     let kind = match action.split('.').next().unwrap_or_default() {
         // A service has a name; the ID in its paths is that of a host.
         "service" => "node",
@@ -142,9 +145,9 @@ fn describe_target(state: &State, action: &str, path: Option<&RawPathParams>) ->
     for (name, value) in path.into_iter().flatten() {
         let name = if name == "id" { kind } else { name };
         let id = |of: &str| value.parse::<u64>().ok().filter(|_| name == of);
-        if let Some(user) = id("user").and_then(|id| state.user(UserId(id))) {
+        if let Some(user) = id("user").and_then(|id| user(attempt, id)) {
             parts.push(user.audit_name());
-        } else if let Some(node) = id("node").and_then(|id| state.node(NodeId(id))) {
+        } else if let Some(node) = id("node").and_then(|id| node(attempt, id)) {
             parts.push(format!("node {} ({})", node.id, node.given_name));
         } else if name == "prefix" {
             // The value may be a whole key. Keys of headscale have their secret after a dot.
@@ -158,4 +161,12 @@ fn describe_target(state: &State, action: &str, path: Option<&RawPathParams>) ->
         }
     }
     parts.join(", ")
+}
+
+fn node(attempt: &Attempt, id: u64) -> Option<Arc<Node>> {
+    attempt.state_for([Part::Node(id)]).node(NodeId(id)).cloned()
+}
+
+fn user(attempt: &Attempt, id: u64) -> Option<Arc<User>> {
+    attempt.state_for([Part::User(id)]).user(UserId(id)).cloned()
 }

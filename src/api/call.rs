@@ -12,10 +12,10 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use hydrascale_api_types::Route;
-use hydrascale_cluster::{AuditEvent, ProposeError};
+use hydrascale_cluster::{Attempt, AuditEvent, ProposeError};
 use hydrascale_proto::state::v1::Done;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_state::State;
+use hydrascale_state::{Part, State};
 
 use super::additional::Operator;
 use super::body::{Params, query_pairs};
@@ -28,7 +28,7 @@ use super::state::ApiState;
 pub(super) struct Call {
     api: ApiState,
     route: &'static Route,
-    state: Arc<State>,
+    attempt: Arc<Attempt>,
     caller: Caller,
     is_operator: bool,
     event: AuditEvent,
@@ -40,7 +40,7 @@ impl Call {
     pub(super) fn new(
         api: &ApiState,
         route: &'static Route,
-        state: &Arc<State>,
+        attempt: &Arc<Attempt>,
         caller: &Caller,
         event: &AuditEvent,
         request: &Request,
@@ -48,7 +48,7 @@ impl Call {
         Self {
             api: api.clone(),
             route,
-            state: Arc::clone(state),
+            attempt: Arc::clone(attempt),
             caller: caller.clone(),
             is_operator: request.extensions().get::<Operator>().is_some(),
             event: event.clone(),
@@ -60,7 +60,7 @@ impl Call {
     /// Proposes a command with its audit record. Apply keeps it within the caller's authority.
     pub(super) async fn propose(&self, op: impl Into<Op>) -> Result<Done, ProposeError> {
         let caller = self.caller.for_commands(self.route, &self.headers);
-        Box::pin(self.api.cluster.propose_for(caller, op.into(), &self.event)).await
+        Box::pin(self.attempt.propose_for(caller, op.into(), &self.event)).await
     }
 
     /// Sets the audit target of the following proposals. The default describes the path.
@@ -74,8 +74,20 @@ impl Call {
     }
 
     /// Returns the state that authenticated the request, with the consistency that it asked for.
+    /// A write that calls this takes a second consensus round if anything else is being written.
     pub(super) fn state(&self) -> Arc<State> {
-        Arc::clone(&self.state)
+        self.attempt.state()
+    }
+
+    /// Like [`Self::state`], for a write that depends only on `parts`, on its caller, on the node or
+    /// user in its path, and on values that never change.
+    pub(super) fn state_for(&self, parts: impl IntoIterator<Item = Part>) -> Arc<State> {
+        self.attempt.state_for(parts)
+    }
+
+    /// Adds to the parts of [`Self::state_for`].
+    pub(super) fn depend_on(&self, parts: impl IntoIterator<Item = Part>) {
+        self.attempt.depend_on(parts);
     }
 
     pub(super) const fn caller(&self) -> &Caller {

@@ -31,7 +31,7 @@ use super::error::ApiError;
 use super::limits::ApiLimits;
 use super::state::{Access, ApiState};
 use super::v2::oauth_token::{self, EXCHANGE_PATH, FORM_BYTES_MAX, FORM_WAIT_MAX, TOKEN_PATH};
-use super::{REQUEST_TIMEOUT, identify, recheck, record_use, v2};
+use super::{Identity, REQUEST_TIMEOUT, identify, recheck, record_connection, record_use, v2};
 use crate::v1::tailnets;
 
 /// Paths that clients use below the URL of any tailnet, and that are the same for all.
@@ -227,10 +227,11 @@ impl Front {
         target: &str,
     ) -> Result<super::caller::Caller, ApiError> {
         let api = &self.api;
-        let identified = identify(api, request, Some(&UPDATE_TAILNET.route)).await;
-        let (_, caller) =
+        let identified = identify(api, request, Some(&UPDATE_TAILNET.route), || None).await;
+        let Identity { caller, .. } =
             identified.inspect_err(|error| api.record_refusal(&request.extensions, error))?;
-        record_use(api, request, &caller);
+        record_connection(api, request, &caller);
+        record_use(api, &caller);
         let allowed = caller.require(Rights::write(Area::Tailnets), "access to another tailnet");
         if let Err(error) = &allowed {
             let event = AuditEvent {

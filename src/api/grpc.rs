@@ -39,7 +39,7 @@ use self::methods::{Fields, build_request, find_route};
 use super::blocking::run_blocking;
 use super::error::{ApiError, ErrorKind};
 use super::limits::Admission;
-use super::{APPLIED_INDEX, LocalUser};
+use super::{APPLIED_INDEX, LocalUser, Preliminary};
 
 const SERVICE: &str = "headscale.v1.HeadscaleService";
 /// Maximum number of responses of a listener that are being converted; further ones wait. Each may
@@ -138,15 +138,22 @@ impl Service {
         let (call, body) = request.into_parts();
         // Before the message is read, so that unknown callers occupy no memory. The unread response
         // counts as an open request of the caller.
-        let stale = Fields::from_iter([("consistency".to_owned(), "stale".into())]);
-        let session = self.start(&call, &GET_SESSION.route, stale).await?;
+        let mut preliminary = call.clone();
+        preliminary.extensions.insert(Preliminary);
+        let session = self.start(&preliminary, &GET_SESSION.route, Fields::new()).await?;
         let mut fields = wire::read(method.input(), body).await?;
         drop(session);
         if name == "DeleteApiKey"
             && !fields.contains_key("prefix")
             && let Some(id) = fields.remove("id")
         {
-            fields.insert("prefix".to_owned(), self.key_prefix(&call, &id).await?);
+            // The prefix of a key never changes, but this replica may not know a new key yet.
+            let known = self.key_prefix(&preliminary, &id).await.ok();
+            let prefix = match known {
+                Some(prefix) => prefix,
+                None => self.key_prefix(&call, &id).await?,
+            };
+            fields.insert("prefix".to_owned(), prefix);
         }
         let (head, body) = self.start(&call, route, fields).await?.into_parts();
         // Not earlier: a call that waits for a limit of its caller must not delay other callers.
@@ -175,6 +182,7 @@ impl Service {
         headers.remove(CONTENT_LENGTH);
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
         copy_extension::<ClientAddress>(call, &mut request);
+        copy_extension::<Preliminary>(call, &mut request);
         copy_extension::<Connection>(call, &mut request);
         copy_extension::<ConnectInfo<LocalUser>>(call, &mut request);
         let Ok(response) = self.rest.clone().oneshot(request).await;

@@ -27,6 +27,7 @@ mod openapi;
 mod recheck;
 mod routes;
 mod state;
+mod tentative;
 mod v1;
 mod v2;
 
@@ -43,12 +44,11 @@ use std::time::Duration;
 
 use axum::extract::{MatchedPath, Request, State as AxumState};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Router, middleware};
 use hydrascale_api_types::{Route, V1, V2};
-use hydrascale_state::State;
 use tracing::Instrument;
 
 use self::body::Params;
@@ -63,7 +63,7 @@ pub use self::limits::ApiLimits;
 use self::routes::Routes;
 pub use self::state::{Access, ApiState};
 pub use self::v1::cluster::cluster_report;
-use hydrascale_cluster::Cluster;
+use hydrascale_cluster::{Attempt, Cluster};
 use hydrascale_config::telemetry::{TRACEPARENT, continue_trace};
 use hydrascale_net::acceptor::Connection;
 
@@ -158,43 +158,70 @@ async fn respond(
 ) -> Response {
     let (parts, body) = request.into_parts();
     let route = route.and_then(|route| api.check_route(route, &parts.extensions));
-    let (state, caller) = match identify(api, &parts, route.as_ref().ok().copied()).await {
-        Ok(identified) => identified,
-        Err(error) => {
-            api.record_refusal(&parts.extensions, &error);
-            if let Some(connection) = parts.extensions.get::<Connection>() {
-                connection.permit.revoke();
-            }
-            return error.into_response();
-        }
+    let known = route.as_ref().ok().copied();
+    let tentative = || tentative::start(api, known?);
+    let identity = match identify(api, &parts, known, tentative).await {
+        Ok(identity) => identity,
+        Err(error) => return refuse(api, &parts, error),
     };
-    let caller = Box::pin(caller.with_owned_tags(&api.cluster, &state)).await;
-    record_use(api, &parts, &caller);
+    let caller = identity.caller.clone();
+    record_connection(api, &parts, &caller);
+    let request = Request::from_parts(parts, body);
     let response = match route {
-        Ok(route) => {
-            api.record_visit(route, &parts.extensions).await;
-            let request = Request::from_parts(parts, body);
-            let handle = |request| authorize::run(api, &state, &caller, route, request, next);
-            let run = Box::pin(async {
-                let _turn = api.wait_for_turn(route).await;
-                recheck::run(api, &caller, request, handle).await
-            });
-            let name = api.limited_as(&caller.name);
-            api.limits.run(&name, route.is_expensive, run).await
+        Ok(route) if identity.attempt.is_current() => {
+            Box::pin(serve(api, route, identity, request, next)).await
         }
+        Ok(route) => Box::pin(tentative::run(api, route, identity, request, next)).await,
         Err(error) => error.into_response(),
     };
+    // A tentative attempt accepts a key that may turn out to be revoked.
+    if response.status() != StatusCode::UNAUTHORIZED {
+        record_use(api, &caller);
+    }
     if let Some(error) = response.extensions().get::<ApiError>() {
         error.log(&caller.name);
     }
     response
 }
 
-/// Records the use of the caller's key, and that its connection is authenticated.
-fn record_use(api: &ApiState, request: &Parts, caller: &Caller) {
+async fn serve(
+    api: &ApiState,
+    route: &'static Route,
+    identity: Identity,
+    request: Request,
+    next: Next,
+) -> Response {
+    let Identity { attempt, caller } = identity;
+    let caller = Box::pin(caller.with_owned_tags(&api.cluster, &attempt.state_for([]))).await;
+    let (parts, body) = request.into_parts();
+    api.record_visit(route, &parts.extensions).await;
+    let request = Request::from_parts(parts, body);
+    let handle = |request| authorize::run(api, &attempt, &caller, route, request, next);
+    let run = Box::pin(async {
+        let _turn = api.wait_for_turn(route).await;
+        recheck::run(api, &caller, request, handle).await
+    });
+    api.limits.run(&api.limited_as(&caller.name), route.is_expensive, run).await
+}
+
+/// Responds to a request whose caller could not be identified.
+fn refuse(api: &ApiState, request: &Parts, error: ApiError) -> Response {
+    api.record_refusal(&request.extensions, &error);
+    if let Some(connection) = request.extensions.get::<Connection>() {
+        connection.permit.revoke();
+    }
+    error.into_response()
+}
+
+/// Records the use of the caller's key.
+fn record_use(api: &ApiState, caller: &Caller) {
     if let Some(key) = &caller.key {
         api.cluster.record_key_use(key, api.clock.now());
     }
+}
+
+/// Records that the caller's connection is authenticated.
+fn record_connection(api: &ApiState, request: &Parts, caller: &Caller) {
     if let Some(connection) = request.extensions.get::<Connection>() {
         connection.permit.authenticate(api.limited_as(&caller.name));
     }
@@ -214,14 +241,39 @@ fn trusted_parent<'a>(api: &ApiState, headers: &'a HeaderMap) -> Option<&'a str>
     is_known.then_some(parent)
 }
 
+/// Caller of a request, with the attempt whose state has accepted it.
+struct Identity {
+    attempt: Arc<Attempt>,
+    caller: Caller,
+}
+
+impl Identity {
+    fn verify(api: &ApiState, request: &Parts, attempt: Arc<Attempt>) -> Result<Self, ApiError> {
+        let Parts { headers, extensions, .. } = request;
+        let caller = match (api.access_of(extensions), extensions.get::<Operator>()) {
+            (Access::ApiKey, _) => Credential::read(headers, extensions)?
+                .verify(&attempt.state_for([]), api.clock.now())?,
+            (Access::LocalTrust, Some(operator)) => Caller::unlimited(operator.0.clone()),
+            (Access::LocalTrust, None) => Caller::local(extensions.get()),
+        };
+        Ok(Self { attempt, caller })
+    }
+}
+
+/// Marker of an internal request for which the local state is enough, however old it is. Its
+/// response must not reach the caller.
+#[derive(Clone)]
+struct Preliminary;
+
 /// Verifies the API key, and returns the state to read and the caller. A key that the local state
 /// does not accept is verified again with the newest state before it is refused. So is every
-/// key for a request with an effect.
+/// key for a request with an effect, unless `tentative` starts an attempt.
 async fn identify(
     api: &ApiState,
     request: &Parts,
     route: Option<&Route>,
-) -> Result<(Arc<State>, Caller), ApiError> {
+    tentative: impl FnOnce() -> Option<Arc<Attempt>>,
+) -> Result<Identity, ApiError> {
     let key = match api.access_of(&request.extensions) {
         Access::ApiKey => Some(Credential::read(&request.headers, &request.extensions)?),
         Access::LocalTrust => None,
@@ -230,14 +282,8 @@ async fn identify(
     let has_effect = route.is_some_and(|route| route.permission.has_effect());
     let is_write = has_effect && (key.is_some() || !request.method.is_safe());
     let stale = is_stale_read(&request.uri, route)? && !is_write;
-    let now = api.clock.now();
-    let verify = |state: &State| match &key {
-        Some(key) => key.verify(state, now),
-        None => Ok(match request.extensions.get::<Operator>() {
-            Some(operator) => Caller::unlimited(operator.0.clone()),
-            None => Caller::local(request.extensions.get()),
-        }),
-    };
+    let verify = |attempt| Identity::verify(api, request, attempt);
+    let verify_locally = || verify(Attempt::current(&api.cluster, api.cluster.state()));
     if let Some(Credential(secret)) = &key {
         api.cluster.check_serving()?;
         api.limits.count_unknown(&api.cluster.state(), secret, request.extensions.get())?;
@@ -245,21 +291,30 @@ async fn identify(
     if let Some(index) = min_index(request)? {
         wait_applied(&api.cluster, index).await?;
     }
+    if request.extensions.get::<Operator>().is_some() {
+        // The first tailnet has admitted the operator, with the read that the request needs.
+        return verify_locally();
+    }
+    let early = match request.extensions.get::<Preliminary>() {
+        Some(_) => Some(verify_locally()),
+        None => tentative().map(verify),
+    };
+    if let Some(Ok(identity)) = early {
+        return Ok(identity);
+    }
     if stale {
         if key.is_some() {
             api.cluster.confirm_fresh().await?;
         }
-        let state = api.cluster.state();
-        if let Ok(caller) = verify(&state) {
-            return Ok((state, caller));
+        if let Ok(identity) = verify_locally() {
+            return Ok(identity);
         }
     }
-    let mut state = api.cluster.linearizable().await?;
+    api.cluster.linearizable().await?;
     if let Some(Credential(secret)) = &key {
-        state = api.cluster.verify_imported(secret).await?;
+        api.cluster.verify_imported(secret).await?;
     }
-    let caller = verify(&state)?;
-    Ok((state, caller))
+    verify_locally()
 }
 
 fn is_stale_read(uri: &Uri, route: Option<&Route>) -> Result<bool, ApiError> {

@@ -58,6 +58,14 @@ impl TestTailnet {
         }
     }
 
+    /// Returns another replica, which applies entries only when it proposes or reads linearizably.
+    pub async fn lagging(&self) -> Self {
+        let cluster = self.control.join_lagging(ReplicaId(9)).await.unwrap();
+        let replica = Self { oidc: self.oidc.clone(), ..Self::on(cluster, self.control.clone()) };
+        self.control.take_rounds();
+        replica
+    }
+
     fn on(cluster: Cluster, control: LocalControl) -> Self {
         let clock = || Timestamp::from_unix_ms(START_MS);
         // Tests record map streams without a client. `MapStreams` closes such records of its own

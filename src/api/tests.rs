@@ -5,6 +5,7 @@ mod bad_input;
 mod console;
 mod decisions;
 mod headplane;
+mod lagging;
 mod least_privilege;
 mod limits;
 pub(crate) mod permissions;

@@ -12,7 +12,7 @@ use hydrascale_migration::ImportError;
 use hydrascale_proto::state::v1::{self as pb, CreateOauthClient, RecordJoinToken};
 use hydrascale_raft::{KeyId, SealingKeys};
 use hydrascale_state::rights::{Area, Rights};
-use hydrascale_state::tailnet_not_found;
+use hydrascale_state::{state_changed, tailnet_not_found};
 use hydrascale_types::{ReplicaId, TailnetId};
 
 use super::Call;
@@ -40,6 +40,9 @@ impl Call {
         op: CreateOauthClient,
     ) -> ApiResult<()> {
         self.caller.require(Rights::write(Area::Tailnets), self.route.action)?;
+        if !(self.attempt.confirm().await? && self.attempt.is_current()) {
+            return Err(state_changed().into());
+        }
         let tailnet = self.api.cluster.open(id).ok_or_else(|| tailnet_not_found(id))?;
         tailnet.propose_for(pb::Caller::default(), op.into(), &self.event).await?;
         Ok(())

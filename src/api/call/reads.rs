@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use hydrascale_api_types::cluster::{ClusterHistory, ClusterReport};
-use hydrascale_cluster::ProposeError;
+use hydrascale_cluster::{Cluster, ProposeError};
 use hydrascale_config::{OidcConfig, PolicyMode};
 use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_netmap::NetmapInput;
@@ -12,7 +12,7 @@ use hydrascale_policy::{Owner, ParsedPolicy};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AddressPools, SetPolicy};
 use hydrascale_raft::{JoinTokenStatus, Status};
-use hydrascale_state::State;
+use hydrascale_state::{Part, State};
 use hydrascale_tailnets::Tailnets;
 use hydrascale_types::{Finding, ReplicaId, Timestamp};
 use hydrascale_webhooks::WebhookOptions;
@@ -24,14 +24,20 @@ use crate::v1::inventory::Chunks;
 use crate::v1::node_list::NodeList;
 
 impl Call {
+    /// Returns the cluster, for a read that no precondition describes.
+    fn whole_cluster(&self) -> &Cluster {
+        self.attempt.depend_on_everything();
+        &self.api.cluster
+    }
+
     /// Returns the newest state of this replica, which includes the proposals of this call.
     pub(crate) fn newest_state(&self) -> Arc<State> {
-        self.api.cluster.state()
+        self.whole_cluster().state()
     }
 
     /// Returns the newest state with its compiled policy.
     pub(crate) async fn netmap_input(&self) -> ApiResult<Arc<NetmapInput>> {
-        let (index, _) = self.api.cluster.changed();
+        let (index, _) = self.whole_cluster().changed();
         let stops =
             || ApiError::new(ErrorKind::Unavailable, "this replica is stopping; use another");
         self.api.streams.netmap_input_at(index).await.ok_or_else(stops)
@@ -71,10 +77,12 @@ impl Call {
     }
 
     pub(crate) async fn policy(&self, state: &State) -> ParsedPolicy {
+        self.depend_on([Part::POLICY]);
         self.api.cluster.policy(state).await
     }
 
     pub(crate) async fn with_references(&self, op: SetPolicy) -> SetPolicy {
+        self.depend_on([Part::SETTINGS]);
         self.api.cluster.with_references(op).await
     }
 
@@ -83,11 +91,14 @@ impl Call {
         state: &State,
         owner: Owner<'_>,
     ) -> Option<AddressPools> {
-        self.api.cluster.address_pools(state, owner).await
+        self.depend_on([Part::POLICY]);
+        let pools = self.api.cluster.address_pools(state, owner).await;
+        self.depend_on(pools.is_some().then_some(Part::USERS));
+        pools
     }
 
     pub(crate) fn tailnets(&self) -> Arc<Tailnets> {
-        self.api.cluster.tailnets()
+        self.whole_cluster().tailnets()
     }
 
     pub(crate) fn replica_id(&self) -> ReplicaId {
@@ -125,6 +136,6 @@ impl Call {
     }
 
     pub(crate) fn drain_command(&self, id: ReplicaId, drained: bool) -> Result<Op, ProposeError> {
-        self.api.cluster.drain_command(id, drained)
+        self.whole_cluster().drain_command(id, drained)
     }
 }

@@ -71,6 +71,22 @@ async fn a_malformed_call_is_refused_and_not_read_without_a_key() {
     }
 }
 
+#[tokio::test]
+async fn a_write_takes_one_round() {
+    let leader = TestTailnet::new().await;
+    leader.cluster.finalize_upgrade().await.unwrap();
+    let key = leader.api_key(1, None).await;
+    let replica = leader.lagging().await;
+    let method = descriptor().methods().find(|method| method.name() == "DeleteApiKey").unwrap();
+    let request = Request::post(format!("/{SERVICE}/DeleteApiKey"))
+        .header("authorization", format!("Bearer {key}"))
+        .body(Body::from(wire::encode(method.input(), br#"{"id": "1"}"#).unwrap()));
+    let grpc = router(replica.router(Access::ApiKey), &GrpcMetrics::default());
+    grpc.oneshot(request.unwrap()).await.unwrap();
+    assert_eq!(leader.cluster.state().api_keys().count(), 0);
+    assert_eq!(leader.control.take_rounds(), 1);
+}
+
 #[test]
 fn a_long_error_text_fits_into_the_headers() {
     let problem = json!({"code": 3, "message": "€".repeat(9000)});

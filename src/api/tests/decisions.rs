@@ -66,7 +66,8 @@ async fn a_delayed_body_does_not_change_a_node_that_has_left_the_limit() {
         .body(Body::from_stream(body))
         .unwrap();
     let response = tailnet.router(Access::ApiKey).oneshot(request).await;
-    assert_eq!(response.unwrap().status(), 403);
+    assert_eq!(response.unwrap().status(), 404);
+    assert_eq!(tailnet.call("GET", "/node/1", None).await.1["node"]["tags"], json!(["tag:prod"]));
 }
 
 #[tokio::test]

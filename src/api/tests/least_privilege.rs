@@ -2,6 +2,7 @@
 //! apply run too, and not only the check of the route.
 
 mod requests;
+mod rounds;
 mod table;
 mod world;
 

@@ -18,7 +18,7 @@ use hydrascale_proto::state::v1::{
     AccessRequest, AccessState, DecideAccess, GrantAccess, MatchedSelectors, RequestAccess,
 };
 use hydrascale_state::rights::{Area, Rights};
-use hydrascale_state::{State, User, is_listed, lifetime_text};
+use hydrascale_state::{Part, State, User, is_listed, lifetime_text};
 use hydrascale_types::{Timestamp, UserId};
 
 use super::nodes::permissions;
@@ -153,7 +153,7 @@ fn audit_target(user: &User, group: &str, duration_ms: u64, reason: &str) -> Str
 }
 
 async fn request(mut call: Call, _: Path<0>, body: NewRequest) -> ApiResult<AccessRequestJson> {
-    let state = call.state();
+    let state = call.state_for([Part::USERS, Part::SETTINGS]);
     let NewRequest { group, reason, duration_ms } = body;
     call.set_target(audit_target(call.caller().person()?, &group, duration_ms, &reason));
     let matched = View::new(&call, &state).await?.selectors(&group, None);
@@ -167,7 +167,7 @@ async fn decide<const NEXT: i32>(
     [id]: Path<1>,
     _: NoBody,
 ) -> ApiResult<AccessRequestJson> {
-    let state = call.state();
+    let state = call.state_for([Part::USERS, Part::SETTINGS]);
     let id = parse_id(&id, "path.requestId")?;
     let found = state.access_request(id);
     if let Some((user, request)) = found {
@@ -182,9 +182,10 @@ async fn decide<const NEXT: i32>(
 }
 
 async fn grant(mut call: Call, _: Path<0>, body: NewGrant) -> ApiResult<AccessRequestJson> {
-    let state = call.state();
+    let state = call.state_for([]);
     let NewGrant { user, group, reason, duration_ms } = body;
     let user_id = parse_id(user.as_str(), "body.user")?;
+    call.depend_on([Part::User(user_id)]);
     if let Some(user) = state.user(UserId(user_id)) {
         call.set_target(audit_target(user, &group, duration_ms, &reason));
     }

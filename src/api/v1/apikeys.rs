@@ -10,7 +10,7 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreateApiKey, DeleteApiKey, ExpireApiKey};
 use hydrascale_state::rights::Rights;
 use hydrascale_state::secret::{PREFIX_DIGITS, SecretKind};
-use hydrascale_state::{Entity, State, is_owner_scope};
+use hydrascale_state::{Entity, Part, State, is_owner_scope};
 use hydrascale_types::{Timestamp, UserId};
 
 use super::creators::deletion_warnings;
@@ -51,7 +51,7 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<KeysResponse> {
 /// Creates an API key. Only this response contains the secret. Without `expiration` the key is
 /// expired from the start, as in headscale. The key belongs to the caller's user, if there is one.
 async fn create(mut call: Call, _: Path<0>, body: CreateRequest) -> ApiResult<KeyResponse> {
-    let state = call.state();
+    let state = call.state_for([]);
     let secret = issue(&mut call, &state, body, false).await?;
     Ok(KeyResponse { api_key: secret })
 }
@@ -62,7 +62,7 @@ async fn create_link(
     _: Path<0>,
     mut body: CreateRequest,
 ) -> ApiResult<LinkResponse> {
-    let state = call.state();
+    let state = call.state_for([]);
     if body.expiration.is_none() {
         body.lifetime_ms.get_or_insert(LINK_LIFETIME_MS);
     }
@@ -80,6 +80,8 @@ async fn issue(
 ) -> ApiResult<String> {
     let (secret, secret_hash) = new_secret(SecretKind::ApiKey, state)?;
     let scopes = new_scopes(call.caller(), state, body.scopes.unwrap_or_default())?;
+    let users = scopes.iter().filter_map(|scope| scope.strip_prefix("user:")?.parse().ok());
+    call.depend_on(users.map(Part::User));
     call.set_target(format!("API key {}", secret.prefix()));
     if !scopes.is_empty() {
         call.extend_target(&format!("scopes [{}]", scopes.join(" ")));
@@ -109,7 +111,7 @@ async fn create_scoped(call: Call, _: Path<0>, body: CreateRequest) -> ApiResult
 }
 
 async fn expire(mut call: Call, _: Path<0>, body: ExpireRequest) -> ApiResult<Warnings> {
-    let state = call.state();
+    let state = call.state_for([]);
     let prefix = body.prefix.filter(|prefix| !prefix.is_empty());
     let id = body.id.filter(|id| !matches!(id.as_str(), "" | "0"));
     let key_id = match (prefix, id) {
@@ -125,7 +127,7 @@ async fn expire(mut call: Call, _: Path<0>, body: ExpireRequest) -> ApiResult<Wa
 
 /// Deletes an API key. The path always contains a prefix, so an id in the query is one too many.
 async fn delete(mut call: Call, [prefix]: Path<1>, _: NoBody) -> ApiResult<Warnings> {
-    let state = call.state();
+    let state = call.state_for([]);
     if call.params()?.id("id")?.is_some() {
         return Err(ambiguous("both are given"));
     }
@@ -172,7 +174,9 @@ fn is_valid_owner(state: &State, owner: &str) -> bool {
 }
 
 fn name_target(call: &mut Call, state: &State, key_id: u64) {
-    if let Some(name) = state.name_of(&Entity::ApiKey(key_id)) {
+    // A key that this replica does not know may have just been created.
+    let key = Entity::ApiKey(key_id);
+    if let Some(name) = state.name_of(&key).or_else(|| call.state().name_of(&key)) {
         call.set_target(name);
     }
 }

@@ -7,7 +7,7 @@ use hydrascale_api_types::creators::{
 use hydrascale_api_types::{Empty, NoBody, Warnings};
 use hydrascale_proto::state::v1::{ConfirmSecret, OffboardUser, RevokeStolen, RotateClientSecret};
 use hydrascale_state::secret::{SecretKind, SecretText};
-use hydrascale_state::{Entity, State, User};
+use hydrascale_state::{Entity, Part, State, User};
 use hydrascale_types::{Timestamp, UserId};
 
 use super::nodes::permissions;
@@ -89,7 +89,7 @@ async fn confirm(mut call: Call, [entity]: Path<1>, _: NoBody) -> ApiResult<Empt
 }
 
 async fn rotate(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<SecretResponse> {
-    let state = call.state();
+    let state = call.state_for([Part::OauthClient(id.clone())]);
     let unknown =
         || ApiError::not_found("there is no OAuth client with this id: see `oauth-clients list`");
     let pepper =

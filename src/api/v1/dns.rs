@@ -15,7 +15,7 @@ use hydrascale_netmap::dns::{
 };
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AddDnsRecord, DeleteDnsRecords};
-use hydrascale_state::{ALIAS, State, is_service_name, label_of};
+use hydrascale_state::{ALIAS, Part, State, is_service_name, label_of};
 use hydrascale_types::tailcfg::DnsRecord;
 
 use self::warnings::alias_warning;
@@ -55,10 +55,11 @@ fn show(state: &State, record: DnsRecord, source: Source) -> RecordJson {
 }
 
 async fn create(mut call: Call, _: Path<0>, body: CreateRequest) -> ApiResult<RecordResponse> {
-    let state = call.state();
+    let state = call.state_for([]);
     let config = call.streams().config();
     let base_domain = &config.dns.base_domain;
     let record = parse_record(body, base_domain)?;
+    call.depend_on(record.name.split('.').next().map(|label| Part::Label(label.to_owned())));
     if let Some(node) = node_by_name(&state, &record.name, base_domain) {
         let name = &record.name;
         let id = node.id;

@@ -14,7 +14,7 @@ use hydrascale_proto::state::v1::{
     ApproveLogin, DecideSshCheck, RegisterMethod, RejectLogin, StartLogin, TagGrant,
 };
 use hydrascale_state::secret::{AuthId, AuthIdParseError};
-use hydrascale_state::{PendingLogin, SshCheck, State, login_not_found};
+use hydrascale_state::{Part, PendingLogin, SshCheck, State, login_not_found};
 use hydrascale_types::{MachinePrivateKey, NodeId, NodeKey, UserId};
 use serde_json::json;
 
@@ -39,14 +39,14 @@ pub(crate) fn routes() -> Routes {
 
 async fn register(call: Call, _: Path<0>, body: RegisterRequest) -> ApiResult<NodeResponse> {
     let auth_id = parse_auth_id(body.auth_id.as_deref(), "body.authId")?;
-    approve_for(&call, &call.state(), body.user.as_deref(), &auth_id).await
+    approve_for(&call, &call.state_for([]), body.user.as_deref(), &auth_id).await
 }
 
 /// Registers a node in the deprecated form. Ignores the body, which some clients send.
 async fn register_by_query(call: Call, _: Path<0>, _: NoBody) -> ApiResult<NodeResponse> {
     let params = call.params()?;
     let auth_id = parse_auth_id(params.text("key"), "query.key")?;
-    approve_for(&call, &call.state(), params.text("user"), &auth_id).await
+    approve_for(&call, &call.state_for([]), params.text("user"), &auth_id).await
 }
 
 async fn approve_for(
@@ -55,7 +55,8 @@ async fn approve_for(
     user: Option<&str>,
     auth_id: &AuthId,
 ) -> ApiResult<NodeResponse> {
-    let user_id = find_user(state, user)?;
+    let user_id = find_user(call, user)?;
+    call.depend_on([Part::Login(auth_id.to_string())]);
     let login = state.pending_login(auth_id.as_str());
     let wanted = login.map(|login| login.requested_tags()).unwrap_or_default();
     let owner = Owner::of(state.user(user_id).map(AsRef::as_ref), &wanted);
@@ -82,14 +83,16 @@ async fn tag_grant(
     let Some(user) = state.user(user).filter(|_| !wanted.is_empty()) else {
         return Ok(None);
     };
+    call.depend_on([Part::USERS]);
     let permissions = permissions(call, state).await?;
     Ok(Some(permissions.grant(Owner::User(user), wanted)))
 }
 
 /// Approves an SSH login. A node registration is refused, because it needs an owner.
 async fn approve(mut call: Call, _: Path<0>, body: DecisionRequest) -> ApiResult<Empty> {
-    let state = call.state();
+    let state = call.state_for([]);
     let auth_id = parse_auth_id(body.auth_id.as_deref(), "body.authId")?;
+    call.depend_on([Part::Login(auth_id.to_string())]);
     if let Some(check) = state.ssh_check(auth_id.as_str()) {
         return decide_ssh_check(&mut call, check, true).await;
     }
@@ -102,8 +105,9 @@ async fn approve(mut call: Call, _: Path<0>, body: DecisionRequest) -> ApiResult
 }
 
 async fn reject(mut call: Call, _: Path<0>, body: DecisionRequest) -> ApiResult<Empty> {
-    let state = call.state();
+    let state = call.state_for([]);
     let auth_id = parse_auth_id(body.auth_id.as_deref(), "body.authId")?;
+    call.depend_on([Part::Login(auth_id.to_string())]);
     if let Some(check) = state.ssh_check(auth_id.as_str()) {
         return decide_ssh_check(&mut call, check, false).await;
     }
@@ -127,9 +131,9 @@ async fn debug_node(
     _: Path<0>,
     body: DebugNodeRequest,
 ) -> ApiResult<DebugNodeResponse> {
-    let state = call.state();
+    let state = call.state_for([]);
     let auth_id = parse_auth_id(body.key.as_deref(), "body.key")?;
-    let user_id = find_user(&state, body.user.as_deref())?;
+    let user_id = find_user(&call, body.user.as_deref())?;
     let name = body.name.unwrap_or_default();
     let routes = body.routes.unwrap_or_default();
     let machine_key = MachinePrivateKey::from_bytes(rand::random()).public();
@@ -163,11 +167,12 @@ fn parse_auth_id(text: Option<&str>, location: &str) -> ApiResult<AuthId> {
         .map_err(|error: AuthIdParseError| ApiError::bad_request(error.to_string()).at(location))
 }
 
-fn find_user(state: &State, name: Option<&str>) -> ApiResult<UserId> {
+fn find_user(call: &Call, name: Option<&str>) -> ApiResult<UserId> {
     let missing = || ApiError::bad_request("no user given: name the owner of the node").at("user");
     let name = name.filter(|name| !name.is_empty()).ok_or_else(missing)?;
     let unknown =
         || ApiError::not_found(format!("there is no user {name:?}; create it first")).at("user");
+    let state = call.state_for([Part::UserName(name.to_owned())]);
     state.user_by_name(name).map(|user| user.id).ok_or_else(unknown)
 }
 

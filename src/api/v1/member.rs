@@ -130,7 +130,7 @@ fn own_node(state: &State, caller: &Caller, id: &str) -> ApiResult<u64> {
 }
 
 async fn rename(call: Call, [id, given_name]: Path<2>, _: NoBody) -> ApiResult<Empty> {
-    let state = call.state();
+    let state = call.state_for([]);
     let op = RenameNode {
         node_id: own_node(&state, call.caller(), &id)?,
         given_name,
@@ -141,13 +141,13 @@ async fn rename(call: Call, [id, given_name]: Path<2>, _: NoBody) -> ApiResult<E
 }
 
 async fn expire(mut call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Empty> {
-    let node_id = own_node(&call.state(), call.caller(), &id)?;
+    let node_id = own_node(&call.state_for([]), call.caller(), &id)?;
     propose_expiry(&mut call, node_id, Some(AT_ONCE), false).await?;
     Ok(Empty {})
 }
 
 async fn delete(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Empty> {
-    let node_id = own_node(&call.state(), call.caller(), &id)?;
+    let node_id = own_node(&call.state_for([]), call.caller(), &id)?;
     let op = DeleteNode { node_id };
     call.propose(op).await.map_err(for_owner)?;
     Ok(Empty {})

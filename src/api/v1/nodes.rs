@@ -184,7 +184,7 @@ async fn move_to_user(mut call: Call, [id]: Path<1>, body: MoveRequest) -> ApiRe
 /// Sets the tags of a node. An administrator may set any tag in the policy's `tagOwners`; without a
 /// policy there are none. A tagged node must keep at least one tag, because it has no other owner.
 async fn set_tags(mut call: Call, [id]: Path<1>, body: TagsRequest) -> ApiResult<NodeResponse> {
-    let state = call.state();
+    let state = call.state_for([]);
     let node_id = find(&state, &id)?.id;
     let edit = ListEdit::of_body(body.tags, body.add, body.remove)?;
     propose_tags(&mut call, &state, node_id, edit).await?;

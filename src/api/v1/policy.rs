@@ -22,7 +22,7 @@ use hydrascale_cluster::{ProposeError, retired_tag_warnings};
 use hydrascale_config::PolicyMode;
 use hydrascale_policy::Warnings;
 use hydrascale_proto::state::v1::{RefusalCode, SetPolicy};
-use hydrascale_state::{POLICY_BYTES_MAX, PolicyVersion, State};
+use hydrascale_state::{POLICY_BYTES_MAX, Part, PolicyVersion, State};
 use hydrascale_types::Finding;
 use sha2::{Digest, Sha256};
 
@@ -159,7 +159,7 @@ fn invalid_policy(errors: &hydrascale_policy::PolicyErrors) -> ApiError {
 
 async fn replace(call: Call, _: Path<0>, body: RawBody<PolicyRequest>) -> ApiResult<Response> {
     let body = body.json().await?;
-    let state = call.state();
+    let state = call.state_for([]);
     let author = author(body.author.as_deref(), call.caller());
     let comment = checked_text(body.comment, "body.comment")?;
     let (policy, warnings) =
@@ -171,7 +171,7 @@ async fn replace(call: Call, _: Path<0>, body: RawBody<PolicyRequest>) -> ApiRes
 /// Sets the text of a stored version as the current policy, as a new version.
 async fn roll_back(call: Call, _: Path<0>, body: RawBody<RollbackRequest>) -> ApiResult<Response> {
     let body = body.json().await?;
-    let state = call.state();
+    let state = call.state_for([]);
     let old = find_version(&state, body.version.as_str(), "body.version")?;
     let text = old.text.clone();
     let comment = format!("Return to version {}", old.version);
@@ -196,6 +196,8 @@ pub(crate) async fn set_policy(
                       to database";
         return Err(ApiError::bad_request(detail));
     }
+    call.depend_on([Part::USERS, Part::HOSTS, Part::SETTINGS]);
+    call.depend_on(if_match.map(|_| Part::POLICY));
     let condition = if_match.cloned();
     let current = Arc::clone(&state);
     let replaces = run_blocking(move || expected_version(condition, &current)).await??;

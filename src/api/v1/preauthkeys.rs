@@ -7,7 +7,7 @@ use hydrascale_api_types::{IdText, NoBody, PreAuthKeyJson, Warnings};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreatePreAuthKey, DeletePreAuthKey, ExpirePreAuthKey};
 use hydrascale_state::secret::{SecretKind, SecretText};
-use hydrascale_state::{Entity, State};
+use hydrascale_state::{Entity, Part, State};
 use hydrascale_types::Timestamp;
 
 use super::creators::deletion_warnings;
@@ -47,7 +47,7 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<KeysResponse> {
 /// Creates a pre-auth key. Only this response contains the secret. Without `expiration` the key is
 /// expired from the start, as in headscale.
 async fn create(mut call: Call, _: Path<0>, body: CreateRequest) -> ApiResult<KeyResponse> {
-    let state = call.state();
+    let state = call.state_for([]);
     let user = body.user.as_ref().map(IdText::as_str).filter(|text| !text.is_empty());
     let user_id = user.map(|text| parse_id(text, "body.user")).transpose()?.filter(|id| *id != 0);
     let no_tailnet = || ApiError::new(ErrorKind::Unavailable, "the tailnet does not exist yet");
@@ -90,7 +90,7 @@ pub(crate) fn describe(key: &CreatePreAuthKey) -> String {
 async fn expire(call: Call, _: Path<0>, body: ExpireRequest) -> ApiResult<Warnings> {
     let missing = || ApiError::bad_request("the id of the key is missing").at("body.id");
     let key_id = parse_id(body.id.ok_or_else(missing)?.as_str(), "body.id")?;
-    check_owner(call.caller(), &call.state(), key_id)?;
+    check_owner(call.caller(), &call.state_for([Part::AuthKey(key_id)]), key_id)?;
     let op = ExpirePreAuthKey { key_id, ..Default::default() };
     call.propose(Op::ExpirePreAuthKey(op)).await?;
     Ok(deletion_warnings(&call, &Entity::AuthKey(key_id)))
@@ -99,7 +99,7 @@ async fn expire(call: Call, _: Path<0>, body: ExpireRequest) -> ApiResult<Warnin
 async fn delete(call: Call, _: Path<0>, _: NoBody) -> ApiResult<Warnings> {
     let missing = || ApiError::bad_request("the key's id is missing: add ?id=ID").at("query.id");
     let key_id = call.params()?.id("id")?.ok_or_else(missing)?;
-    check_owner(call.caller(), &call.state(), key_id)?;
+    check_owner(call.caller(), &call.state_for([Part::AuthKey(key_id)]), key_id)?;
     call.propose(Op::DeletePreAuthKey(DeletePreAuthKey { key_id })).await?;
     Ok(deletion_warnings(&call, &Entity::AuthKey(key_id)))
 }

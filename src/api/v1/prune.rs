@@ -6,7 +6,7 @@ use hydrascale_api_types::nodes::{self as endpoints, PrunePreview, PruneRequest,
 use hydrascale_api_types::{IdText, NoBody, NodeJson, NodeView};
 use hydrascale_config::parse_prometheus_duration;
 use hydrascale_proto::state::v1::PruneNodes;
-use hydrascale_state::{PRUNE_AFTER_MIN, PruneRule, tag_problem};
+use hydrascale_state::{PRUNE_AFTER_MIN, Part, PruneRule, tag_problem};
 use hydrascale_types::NodeId;
 
 use super::nodes::user_filter;
@@ -50,7 +50,7 @@ async fn preview(call: Call, _: Path<0>, _: NoBody) -> ApiResult<PrunePreview> {
 }
 
 async fn prune(mut call: Call, _: Path<0>, body: PruneRequest) -> ApiResult<PruneResponse> {
-    let before = call.state();
+    let before = call.state_for([]);
     let not_seen = parse_not_seen(&body.not_seen, "body.notSeen")?;
     let mut ids = body
         .node_ids
@@ -63,6 +63,7 @@ async fn prune(mut call: Call, _: Path<0>, body: PruneRequest) -> ApiResult<Prun
         let detail = "nodeIds is empty: send the ids that GET /api/v1/node/prune lists";
         return Err(ApiError::bad_request(detail).at("body.nodeIds"));
     }
+    call.depend_on(ids.iter().copied().map(Part::Node));
     call.set_target(format!("not seen for {}", body.not_seen));
     if body.trust_last_seen {
         call.extend_target("by last seen");

@@ -51,7 +51,7 @@ async fn get(call: Call, _: Path<0>, _: NoBody) -> ApiResult<SessionResponse> {
 
 /// Replaces the key of a sign-in link. Apply deletes it, so of several requests only one succeeds.
 async fn create(mut call: Call, _: Path<0>, _: NoBody) -> ApiResult<KeyResponse> {
-    let (secret, secret_hash) = new_secret(SecretKind::ApiKey, &call.state())?;
+    let (secret, secret_hash) = new_secret(SecretKind::ApiKey, &call.state_for([]))?;
     call.set_target(format!("API key {}", secret.prefix()));
     let op = RedeemSignInLink {
         prefix: secret.prefix().to_owned(),

@@ -15,7 +15,7 @@ use hydrascale_proto::state::v1::{
     self as pb, QuotaValue, ScimRole, TailnetEntry, TailnetProvider,
 };
 use hydrascale_state::{
-    FIRST_TAILNET_NAME, QUOTAS, State, is_in_domain, normal_domain, removal_time,
+    FIRST_TAILNET_NAME, Part, QUOTAS, State, is_in_domain, normal_domain, removal_time,
 };
 use hydrascale_tailnets::Tailnets;
 use hydrascale_types::TailnetId;
@@ -177,7 +177,11 @@ pub(crate) fn find(tailnets: &Tailnets, name: &str) -> ApiResult<Arc<State>> {
 
 /// Returns the entry of an additional tailnet, and makes it the target of the audit record.
 fn find_additional(call: &mut Call, name: &str) -> ApiResult<Arc<TailnetEntry>> {
-    let entry = find(&call.tailnets(), name)?.entry().cloned().ok_or_else(first_is_fixed)?;
+    let Some(entry) = call.state_for([]).additional_tailnets().find(name).cloned() else {
+        find(&call.tailnets(), name)?;
+        return Err(first_is_fixed());
+    };
+    call.depend_on([Part::Tailnet(entry.id)]);
     call.set_target(format!("tailnet {} ({})", entry.id, entry.name));
     Ok(entry)
 }

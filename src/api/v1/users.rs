@@ -8,7 +8,7 @@ use hydrascale_proto::state::v1::{
     CreateUser, DestroyUser, RenameUser, SetUserRole, SetUserSuspended, SuspendedBy,
 };
 use hydrascale_state::rights::{Area, Rights};
-use hydrascale_state::{Name, State, User, UserRole};
+use hydrascale_state::{Name, Part, State, User, UserRole};
 use hydrascale_types::UserId;
 
 use super::policy::new_policy_warnings;
@@ -76,7 +76,7 @@ async fn create(call: Call, _: Path<0>, body: CreateRequest) -> ApiResult<UserRe
 }
 
 async fn rename(call: Call, [id, name]: Path<2>, _: NoBody) -> ApiResult<UserResponse> {
-    let before = call.state();
+    let before = call.state_for([Part::POLICY]);
     let user_id = parse_id(&id, "path.oldId")?;
     call.propose(Op::RenameUser(RenameUser { user_id, name })).await?;
     let after = call.newest_state();
@@ -93,7 +93,7 @@ async fn set_role(call: Call, [id, role]: Path<2>, _: NoBody) -> ApiResult<UserR
 }
 
 pub(crate) async fn propose_role(call: &Call, user_id: u64, role: UserRole) -> ApiResult<()> {
-    let state = call.newest_state();
+    let state = call.state_for([Part::User(user_id)]);
     let oidc = call.oidc();
     if let Some(user) = state.user(UserId(user_id))
         && let Some(provider) = provider_of_role(&oidc, user)
@@ -138,7 +138,7 @@ pub(crate) async fn propose_suspension(
 }
 
 async fn destroy(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Warnings> {
-    let before = call.state();
+    let before = call.state_for([Part::POLICY]);
     let user_id = parse_id(&id, "path.id")?;
     let warnings = propose_deletion(&call, &before, user_id).await?;
     Ok(Warnings { warnings })

@@ -14,7 +14,7 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     ApproveNode, DeleteNode, RenameNode, RevokeNodeApproval, SetNodeIpv4,
 };
-use hydrascale_state::{Node, State, label_of};
+use hydrascale_state::{Node, Part, State, label_of};
 use hydrascale_types::NodeId;
 use serde::{Serialize, Serializer};
 
@@ -82,7 +82,7 @@ async fn get(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<DeviceJson> {
 }
 
 async fn delete(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Empty> {
-    let node_id = find(&call.state(), &id)?.id.0;
+    let node_id = find(&call.state_for([]), &id)?.id.0;
     let op = Op::DeleteNode(DeleteNode { node_id });
     call.propose(op).await?;
     Ok(Empty {})
@@ -93,7 +93,7 @@ async fn set_authorized(
     [id]: Path<1>,
     body: AuthorizedRequest,
 ) -> ApiResult<Empty> {
-    let node_id = find(&call.state(), &id)?.id.0;
+    let node_id = find(&call.state_for([]), &id)?.id.0;
     call.extend_target(&format!("authorized {}", body.authorized));
     let op = match body.authorized {
         true => Op::ApproveNode(ApproveNode { node_id }),
@@ -104,7 +104,7 @@ async fn set_authorized(
 }
 
 async fn set_name(mut call: Call, [id]: Path<1>, body: NameRequest) -> ApiResult<Empty> {
-    let state = call.state();
+    let state = call.state_for([]);
     let node = find(&state, &id)?;
     let name = body.name.trim_end_matches('.').to_ascii_lowercase();
     let given_name = match name.split_once('.') {
@@ -126,7 +126,7 @@ async fn set_name(mut call: Call, [id]: Path<1>, body: NameRequest) -> ApiResult
 }
 
 async fn set_tags(mut call: Call, [id]: Path<1>, body: TagsRequest) -> ApiResult<Empty> {
-    let state = call.state();
+    let state = call.state_for([]);
     let node = find(&state, &id)?;
     let tags = body.tags.unwrap_or_default();
     if node.is_tagged() || !tags.is_empty() {
@@ -136,7 +136,7 @@ async fn set_tags(mut call: Call, [id]: Path<1>, body: TagsRequest) -> ApiResult
 }
 
 async fn set_key(mut call: Call, [id]: Path<1>, body: KeyRequest) -> ApiResult<Empty> {
-    let state = call.state();
+    let state = call.state_for([Part::SETTINGS]);
     let node = find(&state, &id)?;
     if body.key_expiry_disabled != node.expires_at.is_none() {
         let life = state.node_expiry().unwrap_or(KEY_LIFE);
@@ -147,13 +147,13 @@ async fn set_key(mut call: Call, [id]: Path<1>, body: KeyRequest) -> ApiResult<E
 }
 
 async fn expire(mut call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Empty> {
-    let state = call.state();
+    let state = call.state_for([]);
     nodes::propose_expiry(&mut call, find(&state, &id)?.id.0, Some(nodes::AT_ONCE), false).await?;
     Ok(Empty {})
 }
 
 async fn set_ipv4(mut call: Call, [id]: Path<1>, body: AddressRequest) -> ApiResult<Empty> {
-    let state = call.state();
+    let state = call.state_for([]);
     let node_id = find(&state, &id)?.id.0;
     let address = body.ipv4.to_bits();
     call.extend_target(&format!("address {}", body.ipv4));
@@ -171,7 +171,7 @@ async fn set_routes(
     [id]: Path<1>,
     body: RoutesRequest,
 ) -> ApiResult<RoutesResponse> {
-    let node_id = find(&call.state(), &id)?.id.0;
+    let node_id = find(&call.state_for([]), &id)?.id.0;
     let edit = ListEdit::replace(body.routes.unwrap_or_default());
     nodes::propose_routes(&mut call, node_id, edit).await?;
     Ok(routes_of(find(&call.newest_state(), &id)?))

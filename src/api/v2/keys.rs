@@ -21,7 +21,7 @@ use hydrascale_proto::state::v1::{
 use hydrascale_state::rights::Area::{self, AuthKeys, FederatedKeys, OauthKeys};
 use hydrascale_state::rights::Rights;
 use hydrascale_state::secret::SecretKind;
-use hydrascale_state::{Entity, PreAuthKey, State};
+use hydrascale_state::{Entity, Part, PreAuthKey, State};
 use hydrascale_types::{Timestamp, UserId};
 
 use crate::call::Call;
@@ -94,7 +94,8 @@ async fn get(call: Call, [_, id]: Path<2>, _: NoBody) -> ApiResult<KeyJson> {
 }
 
 async fn create(mut call: Call, _: Path<1>, body: KeyRequest) -> ApiResult<KeyJson> {
-    let state = call.state();
+    let state = call.state_for([Part::SETTINGS]);
+    call.depend_on(body.creator_id.map(Part::User));
     let area = requested_area(&body, AuthKeys)?;
     check_creator(&state, &body, area != AuthKeys && call.caller().key.is_none())?;
     let key = if area == AuthKeys {
@@ -193,7 +194,7 @@ async fn create_client(
 }
 
 async fn update(mut call: Call, [_, id]: Path<2>, body: KeyRequest) -> ApiResult<KeyJson> {
-    let state = call.state();
+    let state = call.state_for([Part::OauthClient(id.clone())]);
     let client = match find(&state, call.caller(), &id)? {
         Key::Client(client) if requested_area(&body, area_of(client))? == area_of(client) => client,
         Key::Client(_) | Key::Auth(_) => {
@@ -211,7 +212,8 @@ async fn update(mut call: Call, [_, id]: Path<2>, body: KeyRequest) -> ApiResult
 
 /// Deletes a client with its tokens, or revokes a pre-auth key, which stays readable.
 async fn delete(call: Call, [_, id]: Path<2>, _: NoBody) -> ApiResult<Warnings> {
-    let state = call.state();
+    let state = call.state_for([Part::OauthClient(id.clone())]);
+    call.depend_on(id.parse().map(Part::AuthKey));
     let (entity, op): (Entity, Op) = match find(&state, call.caller(), &id)? {
         Key::Auth(key) if key.revoked => {
             return Err(ApiError::not_found("the key is already revoked"));

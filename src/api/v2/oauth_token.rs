@@ -12,12 +12,11 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Form, Json, Router, routing};
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
-use hydrascale_cluster::{AuditEvent, Limit};
-use hydrascale_proto::state::v1::command::Op;
+use hydrascale_cluster::{Attempt, AuditEvent, Limit};
 use hydrascale_proto::state::v1::{CreateOauthToken, IdTokenProof, OauthClientRow};
-use hydrascale_state::OAUTH_TOKEN_LIFETIME;
 use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::secret::{SecretKind, SecretText};
+use hydrascale_state::{OAUTH_TOKEN_LIFETIME, Part};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 use utoipa::ToSchema;
@@ -102,14 +101,29 @@ async fn issue(
     api.limits
         .count_unknown(&api.cluster.state(), &secret, extensions.get())
         .inspect_err(|error| api.record_refusal(&extensions, error))?;
-    api.cluster.linearizable().await.map_err(ApiError::from)?;
-    let state = api.cluster.verify_imported(&secret).await.map_err(ApiError::from)?;
-    let client = state
-        .oauth_client(secret.prefix())
-        .filter(|_| state.has_secret(&secret))
+    let write = |attempt| redeem(&api, attempt, &limiter, &secret, &form);
+    let granted = Box::pin(api.cluster.attempt(write)).await.map_err(ApiError::from)??;
+    Ok(granted
         .ok_or_else(invalid_client)
-        .inspect_err(|error| api.record_refusal(&extensions, error))?;
-    grant(&api, &limiter, client, &form, None).await
+        .inspect_err(|error| api.record_refusal(&extensions, error))?)
+}
+
+/// Grants a token for the secret of a client; `None` if the secret is not valid.
+async fn redeem(
+    api: &ApiState,
+    attempt: Arc<Attempt>,
+    limiter: &Limiter,
+    secret: &SecretText,
+    form: &TokenRequest,
+) -> Result<Option<Response>, TokenError> {
+    let mut state = attempt.state_for([]);
+    if state.unverified_hash(secret).is_some() {
+        state = api.cluster.verify_imported(secret).await.map_err(ApiError::from)?;
+    }
+    match state.oauth_client(secret.prefix()).filter(|_| state.has_secret(secret)) {
+        Some(client) => grant(api, &attempt, limiter, client, form, None).await.map(Some),
+        None => Ok(None),
+    }
 }
 
 /// Exchange of a workload's ID token, which is recorded in the audit log.
@@ -121,12 +135,15 @@ pub(super) struct Exchange {
 /// Stores and returns an access token for an authenticated client.
 pub(super) async fn grant(
     api: &ApiState,
+    attempt: &Attempt,
     limiter: &Limiter,
     client: &OauthClientRow,
     form: &TokenRequest,
     exchange: Option<Exchange>,
 ) -> Result<Response, TokenError> {
     let tailnet_id = other_tailnet(api, client, form)?;
+    attempt.depend_on([Part::OauthClient(client.id.clone())]);
+    attempt.depend_on((tailnet_id != 0).then_some(Part::Tailnet(tailnet_id)));
     let (scopes, tags) = match tailnet_id {
         0 => narrow(client, form)?,
         _ => (vec!["tailnets".to_owned()], Vec::new()),
@@ -144,7 +161,7 @@ pub(super) async fn grant(
         expires_in: OAUTH_TOKEN_LIFETIME.as_secs(),
         scope: scopes.join(" "),
     };
-    let op = Op::CreateOauthToken(CreateOauthToken {
+    let op = CreateOauthToken {
         prefix: token.prefix().to_owned(),
         secret_hash,
         client_id: client.id.clone(),
@@ -153,10 +170,12 @@ pub(super) async fn grant(
         id_token: exchange.as_ref().map(|exchange| exchange.proof.clone()),
         tailnet_id,
         precondition: None,
-    });
+    };
     let stored = match exchange {
-        Some(exchange) => api.cluster.propose_audited(op, exchange.event).await,
-        None => api.cluster.propose(op).await,
+        Some(exchange) => attempt.propose_audited(op.into(), &exchange.event).await,
+        None => {
+            attempt.propose(|precondition| CreateOauthToken { precondition, ..op }.into()).await
+        }
     };
     stored.map_err(|error| {
         let error = ApiError::from(error).with_kind(ErrorKind::NotFound, ErrorKind::Unauthorized);

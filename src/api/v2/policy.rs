@@ -48,7 +48,7 @@ fn details(text: &str, warnings: Vec<String>) -> Response {
 }
 
 async fn set(call: Call, _: Path<1>, body: RawBody<File>) -> ApiResult<Response> {
-    let state = call.state();
+    let state = call.state_for([]);
     // Unlike in v1, there is always a policy: the default one.
     let if_match = call.headers().get(IF_MATCH).filter(|tag| *tag != "*" && *tag != "\"*\"");
     let text = read_text(body).await?;

@@ -44,7 +44,7 @@ async fn set(
     [id, name]: Path<2>,
     body: SetRequest,
 ) -> ApiResult<AttributesResponse> {
-    let node_id = find(&call.state(), &id)?.id;
+    let node_id = find(&call.state_for([]), &id)?.id;
     let missing = || ApiError::bad_request("the value is missing").at("body.value");
     let value = body.value.ok_or_else(missing)?;
     let expiry = body.expiry.filter(|expiry| !expiry.is_empty() && expiry != ZERO_TIME);
@@ -68,7 +68,7 @@ async fn set(
 }
 
 async fn delete(call: Call, [id, name]: Path<2>, _: NoBody) -> ApiResult<Empty> {
-    propose(&call, find(&call.state(), &id)?.id, (name, Value::Null), None).await?;
+    propose(&call, find(&call.state_for([]), &id)?.id, (name, Value::Null), None).await?;
     Ok(Empty {})
 }
 

@@ -8,7 +8,7 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     DeleteService, PutService, ServiceAnnotation, ServiceDefinition,
 };
-use hydrascale_state::{Service, State};
+use hydrascale_state::{Part, Service, State};
 
 use crate::call::Call;
 use crate::error::{ApiError, ApiResult};
@@ -42,7 +42,7 @@ async fn get(call: Call, [_, name]: Path<2>, _: NoBody) -> ApiResult<ServiceJson
 async fn create(mut call: Call, _: Path<1>, body: ServiceJson) -> ApiResult<ServiceJson> {
     let name = body.name.clone().unwrap_or_default();
     call.set_target(format!("name {name:.67}"));
-    put(&call, &call.state(), definition(name, body), true).await
+    put(&call, &call.state_for([]), definition(name, body), true).await
 }
 
 async fn set(call: Call, [_, name]: Path<2>, body: ServiceJson) -> ApiResult<ServiceJson> {
@@ -51,7 +51,7 @@ async fn set(call: Call, [_, name]: Path<2>, body: ServiceJson) -> ApiResult<Ser
                       create a new service and delete the old one";
         return Err(ApiError::bad_request(detail).at("body.name"));
     }
-    put(&call, &call.state(), definition(name, body), false).await
+    put(&call, &call.state_for([]), definition(name, body), false).await
 }
 
 async fn put(
@@ -60,6 +60,7 @@ async fn put(
     definition: ServiceDefinition,
     must_be_new: bool,
 ) -> ApiResult<ServiceJson> {
+    call.depend_on([Part::Service(definition.name.clone())]);
     let old = state.services().get(&definition.name);
     let mut added = definition.tags.clone();
     added.retain(|tag| old.is_none_or(|old| !old.tags.contains(tag)));

@@ -5,7 +5,7 @@ use hydrascale_api_types::v2::settings::{self as endpoints, SettingsJson, Update
 use hydrascale_config::PolicyMode;
 use hydrascale_proto::state::v1::OverrideSettings;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_state::State;
+use hydrascale_state::{Part, State};
 use serde_json::{Value, json};
 
 use super::error::unsupported;
@@ -53,7 +53,7 @@ async fn update(
     _: Path<1>,
     UpdateRequest(mut body): UpdateRequest,
 ) -> ApiResult<SettingsJson> {
-    let state = call.state();
+    let state = call.state_for([Part::SETTINGS]);
     let settings = show(&call, &state);
     let current = json!(settings);
     // A client that sends back what it has read overrides nothing.

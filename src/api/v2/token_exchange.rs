@@ -2,11 +2,13 @@
 //!
 //! The sender of a refused token learns nothing about the rules. The audit log has the cause.
 
+use std::sync::Arc;
+
 use axum::Extension;
 use axum::extract::{Request, State as AxumState};
 use axum::http::Extensions;
 use axum::response::Response;
-use hydrascale_cluster::AuditEvent;
+use hydrascale_cluster::{Attempt, AuditEvent};
 use hydrascale_identity::federation::{self, Refusal, Workload};
 use hydrascale_net::client_address::{ClientAddress, report_refusal};
 use hydrascale_proto::state::v1::{IdTokenProof, OauthClientRow};
@@ -42,17 +44,29 @@ pub(super) async fn exchange(
             .count_invalid(extensions.get())
             .inspect_err(|error| api.record_refusal(&extensions, error))?;
     }
-    let state = api.cluster.linearizable().await.map_err(ApiError::from)?;
-    let verified = verify(&api, &state, &form).await;
-    let (client, workload) = verified.map_err(|denial| refuse(&api, &extensions, denial))?;
-    let event = event(client_name(client), &extensions, workload.subject);
+    let write = |attempt| redeem(&api, attempt, &limiter, &form, &extensions);
+    let redeemed = Box::pin(api.cluster.attempt(write)).await.map_err(ApiError::from)?;
+    let (event, granted) = redeemed.map_err(|denial| refuse(&api, &extensions, denial))?;
+    granted.inspect_err(|error| api.cluster.audit_refusal(event, &error.to_string()))
+}
+
+/// Verifies the ID token, and returns the audit event with the result of the grant.
+async fn redeem(
+    api: &ApiState,
+    attempt: Arc<Attempt>,
+    limiter: &Limiter,
+    form: &TokenRequest,
+    request: &Extensions,
+) -> Result<(AuditEvent, Result<Response, TokenError>), Denial> {
+    let state = attempt.state_for([]);
+    let (client, workload) = verify(api, &state, form).await?;
+    let event = event(client_name(client), request, workload.subject);
     let proof = IdTokenProof {
         trust: client.trust.clone(),
         valid_until_ms: workload.valid_until.unix_ms(),
     };
     let exchange = Exchange { proof, event: event.clone() };
-    let granted = grant(&api, &limiter, client, &form, Some(exchange)).await;
-    granted.inspect_err(|error| api.cluster.audit_refusal(event, &error.to_string()))
+    Ok((event, grant(api, &attempt, limiter, client, form, Some(exchange)).await))
 }
 
 /// Reason why an exchange is refused.

@@ -57,7 +57,7 @@ async fn get(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<UserJson> {
 }
 
 async fn set_role(mut call: Call, [id]: Path<1>, body: RoleRequest) -> ApiResult<Empty> {
-    let user_id = find(&call.state(), &id)?.id.0;
+    let user_id = find(&call.state_for([]), &id)?.id.0;
     let role = parse_role(&body.role, "body.role")?;
     call.extend_target(&format!("role {}", body.role));
     users::propose_role(&call, user_id, role).await?;
@@ -69,13 +69,13 @@ async fn set_suspended<const SUSPENDED: bool>(
     [id]: Path<1>,
     _: NoBody,
 ) -> ApiResult<Empty> {
-    let state = call.state();
+    let state = call.state_for([]);
     users::propose_suspension(&call, find(&state, &id)?.id.0, SUSPENDED).await?;
     Ok(Empty {})
 }
 
 async fn delete(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Empty> {
-    let state = call.state();
+    let state = call.state_for([]);
     users::propose_deletion(&call, &state, find(&state, &id)?.id.0).await?;
     Ok(Empty {})
 }

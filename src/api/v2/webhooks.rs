@@ -11,7 +11,7 @@ use hydrascale_proto::state::v1::{
     CreateWebhook, DeleteWebhook, TestWebhook, UpdateWebhook, WebhookProvider, WebhookRow,
 };
 use hydrascale_state::rights::{Area, Rights};
-use hydrascale_state::{State, subscribed_kinds, subscription_names};
+use hydrascale_state::{Part, State, subscribed_kinds, subscription_names};
 use hydrascale_types::Timestamp;
 use hydrascale_webhooks::{Field, SecretError, revealed_area};
 use reqwest::Url;
@@ -56,7 +56,7 @@ async fn get(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<WebhookJson> {
 }
 
 async fn create(mut call: Call, _: Path<1>, body: CreateRequest) -> ApiResult<WebhookJson> {
-    let state = call.state();
+    let state = call.state_for([]);
     let url = body.endpoint_url.unwrap_or_default();
     if let Err(error) = call.webhooks().destinations.parse(&url) {
         let detail = format!("invalid URL: {error}");
@@ -76,9 +76,8 @@ async fn create(mut call: Call, _: Path<1>, body: CreateRequest) -> ApiResult<We
 }
 
 async fn update(call: Call, [id]: Path<1>, body: UpdateRequest) -> ApiResult<WebhookJson> {
-    let state = call.state();
     let op = Op::UpdateWebhook(UpdateWebhook {
-        id: managed_id(&state, call.caller(), &id)?,
+        id: managed_id(&call, &id)?,
         subscriptions: checked_subscriptions(call.caller(), body.subscriptions)?,
         ..UpdateWebhook::default()
     });
@@ -86,10 +85,10 @@ async fn update(call: Call, [id]: Path<1>, body: UpdateRequest) -> ApiResult<Web
 }
 
 async fn rotate(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<WebhookJson> {
-    let state = call.state();
+    let state = call.state_for([]);
     let secret = new_secret();
     let op = Op::UpdateWebhook(UpdateWebhook {
-        id: managed_id(&state, call.caller(), &id)?,
+        id: managed_id(&call, &id)?,
         encrypted_secret: call.webhooks().encrypt(&state, Field::Secret, &secret)?,
         ..UpdateWebhook::default()
     });
@@ -97,16 +96,14 @@ async fn rotate(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<WebhookJson> 
 }
 
 async fn test(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Empty> {
-    let state = call.state();
-    let id = managed_id(&state, call.caller(), &id)?;
+    let id = managed_id(&call, &id)?;
     let op = Op::TestWebhook(TestWebhook { id });
     call.propose(op).await?;
     Ok(Empty {})
 }
 
 async fn delete(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Empty> {
-    let state = call.state();
-    let id = managed_id(&state, call.caller(), &id)?;
+    let id = managed_id(&call, &id)?;
     let op = Op::DeleteWebhook(DeleteWebhook { id });
     call.propose(op).await?;
     Ok(Empty {})
@@ -145,9 +142,10 @@ fn find<'a>(state: &'a State, id: &str) -> ApiResult<&'a WebhookRow> {
 }
 
 /// Returns the ID of a webhook that the caller could have created.
-fn managed_id(state: &State, caller: &Caller, id: &str) -> ApiResult<u64> {
-    let webhook = find(state, id)?;
-    require_rights(caller, &webhook.subscriptions)?;
+fn managed_id(call: &Call, id: &str) -> ApiResult<u64> {
+    let state = call.state_for(id.parse().map(Part::Webhook));
+    let webhook = find(&state, id)?;
+    require_rights(call.caller(), &webhook.subscriptions)?;
     Ok(webhook.id)
 }
 

@@ -32,7 +32,7 @@ const LOGIN: &str = "hskey-authreq-000000000000000000000001";
 const SSH_CHECK: &str = "hskey-authreq-000000000000000000000002";
 
 pub(super) struct World {
-    first: TestTailnet,
+    pub(super) first: TestTailnet,
     /// Tailnet to which `router` belongs.
     cluster: Cluster,
     router: Router,
@@ -95,6 +95,20 @@ impl World {
         }
         let cluster = api.cluster.clone();
         Self { first, cluster, router: crate::router(api), secrets, ids: self.ids.clone() }
+    }
+
+    /// Returns the same tailnet at a replica that lags from now on, and that knows `key`.
+    pub(super) async fn lagging(&mut self, key: &Key) -> Self {
+        let secret = self.secret(key).await;
+        self.secrets.insert(key.name.clone(), secret);
+        let first = self.first.lagging().await;
+        Self {
+            cluster: first.cluster.clone(),
+            router: first.router(Access::ApiKey),
+            secrets: self.secrets.clone(),
+            ids: self.ids.clone(),
+            first,
+        }
     }
 
     /// Returns the status and the body of the response.

@@ -6,7 +6,7 @@ use hydrascale_api_types::access::{
 use hydrascale_api_types::{Empty, NoBody};
 use hydrascale_policy::user_of_party;
 use hydrascale_proto::state::v1::{DeleteRequestableGroup, PutRequestableGroup, RequestableGroup};
-use hydrascale_state::is_listed;
+use hydrascale_state::{Part, is_listed};
 
 use super::View;
 use crate::call::Call;
@@ -47,7 +47,7 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<RequestableGroups>
 }
 
 async fn put(call: Call, [name]: Path<1>, body: GroupDeclaration) -> ApiResult<Empty> {
-    let permissions = permissions(&call, &call.state()).await?;
+    let permissions = permissions(&call, &call.state_for([Part::USERS])).await?;
     if let Some(obstacle) = permissions.obstacle_to_requests(&name) {
         return Err(ApiError::bad_request(obstacle).at("path.name"));
     }

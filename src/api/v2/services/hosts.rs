@@ -9,7 +9,7 @@ use hydrascale_api_types::v2::services::{
 use hydrascale_policy::HostApproval;
 use hydrascale_proto::state::v1::DecideServiceHost;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_state::{Availability, Node, Service, State};
+use hydrascale_state::{Availability, Node, Part, Service, State};
 use hydrascale_types::NodeId;
 
 use super::find;
@@ -44,12 +44,12 @@ async fn get(call: Call, [_, name, id]: Path<3>, _: NoBody) -> ApiResult<Approva
 }
 
 async fn set(mut call: Call, [_, name, id]: Path<3>, body: ApprovalRequest) -> ApiResult<Approval> {
-    let state = call.state();
+    let state = call.state_for([]);
     decide(&mut call, &state, name, id, Some(body.approved)).await
 }
 
 async fn reset(mut call: Call, [_, name, id]: Path<3>, _: NoBody) -> ApiResult<Approval> {
-    let state = call.state();
+    let state = call.state_for([]);
     decide(&mut call, &state, name, id, None).await
 }
 
@@ -61,6 +61,7 @@ async fn decide(
     approved: Option<bool>,
 ) -> ApiResult<Approval> {
     let node = c2n::find(state, &id)?;
+    call.depend_on([Part::Node(node.id.0)]);
     let host = format!("node {} ({})", node.id, node.given_name);
     call.set_target(format!("name {name:.67}, {host}"));
     let op = Op::DecideServiceHost(DecideServiceHost {

@@ -1,0 +1,76 @@
+//! Credentials at a replica that has missed the latest changes.
+
+use axum::body::Body;
+use axum::http::Request;
+use futures::future::join_all;
+use hydrascale_proto::state::v1::ExpireApiKey;
+use serde_json::{Value, json};
+use tower::ServiceExt;
+
+use crate::Access;
+use crate::testing::TestTailnet;
+
+#[tokio::test]
+async fn a_key_works_and_stops_working_at_once_before_and_after_the_upgrade() {
+    for (leader, rounds) in [(TestTailnet::new().await, 2), (upgraded().await, 1)] {
+        let replica = leader.lagging().await;
+        let key = leader.api_key(1, None).await;
+        assert_eq!(create_user(&replica, &key, 1).await, 200);
+        leader.control.take_rounds();
+        assert_eq!(create_user(&replica, &key, 2).await, 200);
+        assert_eq!(leader.control.take_rounds(), rounds);
+        leader.propose(ExpireApiKey { key_id: 1 }).await;
+        assert_eq!(create_user(&replica, &key, 3).await, 401);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn concurrent_writers_share_one_round() {
+    let leader = upgraded().await;
+    let key = leader.api_key(1, None).await;
+    let replica = leader.lagging().await;
+    // Only for a short list does `join_all` start every future before it yields.
+    let write = |number| create_user(&replica, &key, number);
+    let writers = join_all((0..8).map(|group| join_all((8 * group..8 * group + 8).map(write))));
+    assert_eq!(tokio::task::unconstrained(writers).await.concat(), [200; 64]);
+    assert_eq!(leader.control.take_rounds(), 1);
+}
+
+#[tokio::test]
+async fn a_token_takes_one_round_and_needs_the_current_secret() {
+    let leader = upgraded().await;
+    let replica = leader.lagging().await;
+    let body = json!({"keyType": "client", "scopes": ["dns"]});
+    let client = leader.ok("POST", "/api/v2/tailnet/-/keys", body).await;
+    assert_eq!(request_token(&replica, &client).await, 200);
+
+    assert_eq!(request_token(&leader, &client).await, 200);
+    leader.control.take_rounds();
+    assert_eq!(request_token(&replica, &client).await, 200);
+    assert_eq!(leader.control.take_rounds(), 1);
+
+    let rotate = format!("/oauth-client/{}/rotate", client["id"].as_str().unwrap());
+    leader.ok("POST", &rotate, json!({})).await;
+    assert_eq!(request_token(&replica, &client).await, 401);
+    assert_eq!(leader.cluster.state().oauth_tokens().count(), 0);
+}
+
+async fn upgraded() -> TestTailnet {
+    let tailnet = TestTailnet::new().await;
+    tailnet.cluster.finalize_upgrade().await.unwrap();
+    tailnet
+}
+
+async fn create_user(replica: &TestTailnet, key: &str, number: u32) -> u16 {
+    let bearer = format!("Bearer {key}");
+    let headers = [("authorization", bearer.as_str())];
+    let body = Some(json!({"name": format!("user{number}")}));
+    replica.send(Access::ApiKey, "POST", "/user", &headers, body).await.0.status().as_u16()
+}
+
+async fn request_token(replica: &TestTailnet, client: &Value) -> u16 {
+    let request = Request::post("/api/v2/oauth/token")
+        .header("content-type", "application/x-www-form-urlencoded")
+        .body(Body::from(format!("client_secret={}", client["key"].as_str().unwrap())));
+    replica.router(Access::ApiKey).oneshot(request.unwrap()).await.unwrap().status().as_u16()
+}
