@@ -5,6 +5,7 @@ const RETRY_MS = 15_000;
 const RETRY_PAUSE_MS = 300;
 /** The server's limit for a request, and time for the response to arrive. */
 const TIMEOUT_MS = 35_000;
+const CONFIRMED_MS = 200;
 const KEY = 'hydrascale.key';
 /** Set if the key was issued for this sign-in, and can be deleted at the sign-out. */
 export const OWNS_KEY = 'hydrascale.owns-key';
@@ -30,6 +31,8 @@ export interface Options {
   key?: string;
   /** True if the request changes nothing, although its method is not GET. */
   isRead?: boolean;
+  /** True if the response need not be newer than the last probe, because the next probe reloads it. */
+  followsProbe?: boolean;
 }
 
 export const storedKey = () => sessionStorage.getItem(KEY);
@@ -42,6 +45,21 @@ export function storeKey(key: string, isOwned: boolean) {
   else sessionStorage.removeItem(OWNS_KEY);
 }
 
+/** Log index that the last probe has confirmed, and the time until which reads rely on it. */
+let confirmed = { index: '', until: 0 };
+let changedAt = 0;
+
+/** Lets the reads that directly follow a probe skip their own consensus round. */
+export function confirmIndex(index: string, probeStart: number) {
+  if (probeStart > changedAt) confirmed = { index, until: performance.now() + CONFIRMED_MS };
+}
+
+/** Makes the next reads wait for a change that this page has made. */
+export function noteChange() {
+  changedAt = performance.now();
+  confirmed.until = 0;
+}
+
 /** Sends one request, such as `GET /v1/node`, and returns a successful response. */
 export async function send(request: string, options: Options = {}): Promise<Response> {
   const [method, path] = request.split(' ');
@@ -52,9 +70,14 @@ export async function send(request: string, options: Options = {}): Promise<Resp
   };
   if (options.body) headers['Content-Type'] = 'application/json';
   if (options.ifMatch) headers['If-Match'] = options.ifMatch;
+  let url = `api${path}`;
+  if (options.followsProbe && performance.now() < confirmed.until) {
+    url += `${path.includes('?') ? '&' : '?'}consistency=stale`;
+    headers['X-Raft-Min-Index'] = confirmed.index;
+  }
   const signal = AbortSignal.timeout(options.timeoutMs ?? TIMEOUT_MS);
   const init: RequestInit = { method, headers, signal, body: JSON.stringify(options.body), cache: 'no-store' };
-  const response = await fetch(`api${path}`, init).catch(() => {
+  const response = await fetch(url, init).catch(() => {
     const doubt = method === 'GET' || options.isRead ? '' : '; a change may have been made, check before you try again';
     throw new ApiError(`the server does not answer${doubt}`);
   });

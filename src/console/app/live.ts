@@ -2,7 +2,7 @@
 //
 // A probe reads the log index every second. When it changes, the responses that the page shows are loaded again.
 
-import { type ApiError, type Options, asError, call, send, storedKey } from './api';
+import { type ApiError, type Options, asError, call, confirmIndex, noteChange, send, storedKey } from './api';
 import { setClock } from './clock';
 import { redraw } from './redraw';
 import type { Session } from './types';
@@ -82,6 +82,7 @@ export async function change<T>(request: string, body?: unknown, options: Option
   try {
     return await call<T>(request, { ...options, body });
   } finally {
+    noteChange();
     generation += 1;
     entries.forEach((entry) => (entry.notBefore = 0));
     redraw();
@@ -121,6 +122,7 @@ export async function probe() {
       entries.clear();
     if (index !== probed.index) generation += 1;
     probed = { index, at };
+    confirmIndex(index, at);
     Object.assign(live, { session, outage: undefined, refusal: '' });
     sessionStorage.setItem(LAST_SESSION, JSON.stringify({ key, session }));
     setClock(session.time);
@@ -142,7 +144,7 @@ function lastSession(key: string | null): Session | undefined {
 
 async function load<T>(path: string, entry: Entry, isVolatile: boolean, loader?: Loader<T>) {
   // The state of the cluster matters most when replicas are slow, so it gets a short timeout and no long pause.
-  loader ??= () => get(path, isVolatile ? { timeoutMs: PROBE_TIMEOUT_MS } : {});
+  loader ??= () => get(path, isVolatile ? { timeoutMs: PROBE_TIMEOUT_MS } : { followsProbe: true });
   const start = performance.now();
   Object.assign(entry, { isLoading: true, generation, notBefore: start });
   try {

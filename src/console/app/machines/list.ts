@@ -28,6 +28,7 @@ async function loadChanges(path: string, earlier: Inventory = { chunks: [], mach
   const response = await send(`POST ${path}`, {
     body: { known: earlier.chunks.map((chunk) => chunk.digest) },
     isRead: true,
+    followsProbe: true,
   });
   const { added, removed }: ListNodeChangesResponse = await response.json();
   if (added.length + removed.length === 0) return { data: earlier };
