@@ -7,6 +7,7 @@ mod outage;
 mod paths;
 mod raft;
 mod routers;
+mod writes;
 
 use hydrascale_kit::Group;
 
@@ -14,6 +15,8 @@ pub(crate) fn group() -> Group {
     Group::new("regions")
         .release(leader::release())
         .release(raft::release())
+        .ci(writes::ci())
+        .release(writes::release())
         .release(balancers::release())
         .ci(outage::ci())
         .release(outage::release())
