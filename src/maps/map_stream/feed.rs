@@ -242,6 +242,7 @@ impl Batcher {
                     return;
                 },
                 Ok(()) = self.path_changes.changed() => self.count_reports(),
+                () = std::future::ready(()), if self.batch.change.derp_map => {}
             }
             if !self.collect(&mut changes, window).await {
                 return;
@@ -355,7 +356,11 @@ impl Batcher {
         let old_health = std::mem::replace(&mut self.health, Arc::clone(&health));
         let now = self.clock.now();
         let is_same = index == self.input.index && health == old_health && reports == self.reports;
-        if is_same && !self.batch.reset && !has_expired_access(&self.input, now) {
+        if is_same
+            && !self.batch.reset
+            && !self.batch.change.derp_map
+            && !has_expired_access(&self.input, now)
+        {
             self.batch.reports = 0;
             return Some(false);
         }
@@ -385,6 +390,7 @@ impl Batcher {
         let before = std::mem::replace(&mut self.input, Arc::clone(delta.netmap_input()));
         log_policy_error(&self.input);
         self.published.send_replace(Arc::clone(&self.input));
+        self.batch.change.derp_map = self.needs_rebuild_after(delta.delta());
         let concerns = reset || delta.delta().concerns_clients();
         if reset {
             self.joins = None;
@@ -393,6 +399,15 @@ impl Batcher {
             self.send_delta(Arc::new(delta)).await;
         }
         Some(concerns)
+    }
+
+    /// Returns true if the DERP map must follow a delta, so that clients rebuild their netmaps. A
+    /// client compares a full map with its last rebuild, without later patches. After the restart of
+    /// this replica, it would not notice that a peer has returned to its earlier home.
+    fn needs_rebuild_after(&self, delta: &Delta) -> bool {
+        delta.change().nodes.values().any(|node| node.home_derp)
+            && self.cluster.is_stopping()
+            && !self.input.state.replicas_with_own_relay().is_empty()
     }
 
     /// Sends a delta, or adds it to the joins that are announced later.

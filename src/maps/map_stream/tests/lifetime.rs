@@ -334,3 +334,29 @@ async fn a_suspension_shows_its_reason_on_old_and_new_clients_until_it_ends() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn clients_of_a_stopping_replica_rebuild_their_netmap_after_a_peer_has_left_its_relay() {
+    let mut replica = Replica::with_nodes(2).await;
+    let incarnation = replica.cluster.incarnation();
+    for id in 1..=2 {
+        let relay = Some(pb::Relay {
+            hostname: format!("r{id}.example.com"),
+            derp_port: 443,
+            public_key: vec![9; 32].into(),
+            ..Default::default()
+        });
+        replica
+            .cluster
+            .ok(pb::ReplicaUp { replica_id: id, incarnation, relay, ..Default::default() })
+            .await;
+    }
+    let mut stream = replica.stream(NodeId(1));
+    replica.cluster.ok(pb::ReplicaStopping { replica_id: 1, incarnation }).await;
+    settled(&mut stream).await;
+    settled(&mut stream).await;
+    replica.cluster.ok(op::report_home(2, 901)).await;
+    assert_eq!(next(&mut stream).await.peers_changed_patch[0].derp_region.0, 901);
+    assert!(next(&mut stream).await.derp_map.is_some());
+    assert!(settled(&mut stream).await.is_empty());
+}
