@@ -84,6 +84,8 @@ struct Record {
     steady: u32,
     /// Number of recent returns of its relay.
     returns: u32,
+    /// Start of the replica in which these returns were counted.
+    incarnation: u64,
     /// True if its relay was marked as silent in the last round.
     was_marked: bool,
     /// True if its process has ended since its last answer. The clients have then lost their
@@ -144,7 +146,9 @@ impl Record {
         if std::mem::replace(&mut self.was_marked, replica.relay_silent) && !replica.relay_silent {
             self.returns = DOUBLINGS_MAX.min(self.returns + 1);
         }
-        if self.steady >= FORGET_ROUNDS {
+        let has_restarted =
+            std::mem::replace(&mut self.incarnation, replica.incarnation) != replica.incarnation;
+        if has_restarted || self.steady >= FORGET_ROUNDS {
             self.returns = 0;
         }
         match replica.relay_silent {
@@ -223,6 +227,16 @@ mod tests {
         assert_eq!(waits, [40, 80, 160, 320, 640, 1280, 2560, 2560]);
         assert_eq!(leader.until_command(true, FORGET_ROUNDS), None);
         assert_eq!(leader.flap(), 40);
+    }
+
+    #[test]
+    fn repeated_restarts_do_not_keep_clients_away_for_longer() {
+        let mut leader = Leader::new(1);
+        for _ in 0..4 {
+            leader.until_command(false, 100).unwrap();
+            leader.net.start_replica(THIRD.0);
+            assert_eq!(leader.until_command(true, FORGET_ROUNDS), Some(STEADY_ROUNDS));
+        }
     }
 
     #[test]
