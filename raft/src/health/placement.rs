@@ -27,6 +27,8 @@ pub(crate) struct Comparison {
     pub(crate) slow: Duration,
     /// Time that the leader has waited for the processor. Its round trips include such waits.
     pub(crate) scheduling_delay: Duration,
+    /// True if bulk data fills a link of the leader. It delays every probe, which looks like distance.
+    pub(crate) is_transferring: bool,
 }
 
 /// History from which one replica decides. Followers keep it too, because they may lead next.
@@ -68,8 +70,11 @@ impl Placement {
                 false => probation.restart(),
             }
         }
-        let proven = self.probations.iter().filter(|(_, probation)| probation.is_over(now));
-        let better = comparison.better_place(self.leader?, proven.map(|(id, _)| *id));
+        // A short wait for the best voter saves a move to the second best.
+        let candidates = self.probations.iter().filter(|(_, probation)| probation.ends_soon(now));
+        let better = comparison
+            .better_place(self.leader?, candidates.map(|(id, _)| *id))
+            .filter(|id| self.probations.get(id).is_some_and(|probation| probation.is_over(now)));
         self.misplaced.note(better.is_some(), interval, now);
         self.misplaced.since_if(SETTLING_TIME).and(better)
     }
@@ -91,7 +96,7 @@ impl Comparison {
         // Each of the two round trips may have waited for a processor at both ends.
         let is_only_busy = own <= self.scheduling_delay.saturating_mul(4);
         let gain = own.saturating_sub(self.write_time(best)?);
-        (gain >= GAIN_MIN && !is_only_busy).then_some(best)
+        (gain >= GAIN_MIN && !is_only_busy && !self.is_transferring).then_some(best)
     }
 
     /// Returns the mean network time of a write through a working voter: a round trip to `leader`,

@@ -45,7 +45,17 @@ impl Probation {
 
     /// Returns true if the voter has been healthy for long enough.
     pub(super) fn is_over(&self, now: Instant) -> bool {
-        self.healthy_for >= if self.has_lost_recently(now) { self.length } else { SHORTEST }
+        self.remaining(now).is_zero()
+    }
+
+    /// Returns true if the voter is healthy, and the probation is over or will be within seconds.
+    pub(super) fn ends_soon(&self, now: Instant) -> bool {
+        self.remaining(now) < SHORTEST
+    }
+
+    fn remaining(&self, now: Instant) -> Duration {
+        let length = if self.has_lost_recently(now) { self.length } else { SHORTEST };
+        length.saturating_sub(self.healthy_for)
     }
 
     fn has_lost_recently(&self, now: Instant) -> bool {

@@ -35,9 +35,6 @@ pub(crate) async fn place_leader(core: Arc<Core>) {
         if leader != core.id() || core.records.load().level() < LEVEL_0_2 {
             continue;
         }
-        if core.is_transferring() {
-            continue;
-        }
         let comparison = core.comparison(last_tick(Instant::now(), interval).elapsed());
         if let Some(successor) = placement.decide(&comparison, interval, now())
             && core.keeps_up(successor).await
@@ -59,6 +56,7 @@ pub(crate) async fn place_leader(core: Arc<Core>) {
 impl Core {
     fn comparison(&self, scheduling_delay: Duration) -> Comparison {
         let view = self.view();
+        let is_transferring = self.is_transferring();
         let mut excluded = self.leader_preferences.lock().avoided.clone();
         let status = self.status.borrow();
         let has_wrong_clock = |member: &&MemberStatus| {
@@ -66,7 +64,14 @@ impl Core {
         };
         excluded.extend(status.members.iter().filter(has_wrong_clock).map(|member| member.id.0));
         let preferred = status.preferred_members().map(|member| member.id.0).collect();
-        Comparison { view, preferred, excluded, slow: self.timing.slow(), scheduling_delay }
+        Comparison {
+            view,
+            preferred,
+            excluded,
+            slow: self.timing.slow(),
+            scheduling_delay,
+            is_transferring,
+        }
     }
 
     /// Returns true if a voter promptly stores the current log. A transfer blocks writes until the

@@ -148,6 +148,24 @@ fn a_fault_restarts_the_probation() {
     }
 }
 
+#[test]
+fn leadership_makes_no_detour_while_the_best_voter_is_almost_ready() {
+    let mut cluster = Cluster::new(CONTINENTS);
+    cluster.report(A).fault = Some("disk".to_owned());
+    assert_eq!(cluster.lead(C, 6), None);
+    cluster.report(A).fault = None;
+    assert_eq!(cluster.successor(C), Some(A));
+}
+
+#[test]
+fn during_a_bulk_transfer_only_the_preferred_zone_moves_leadership() {
+    let mut cluster = Cluster::new(CONTINENTS);
+    cluster.comparison.is_transferring = true;
+    assert_eq!(cluster.successor(C), None);
+    cluster.comparison.preferred.insert(B);
+    assert_eq!(cluster.successor(C), Some(B));
+}
+
 proptest! {
     #[test]
     fn one_move_reaches_a_place_where_leadership_stays(

@@ -8,6 +8,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 
 use super::Core;
 use super::elections::ElectionPause;
+use crate::LEVEL_0_2;
 use crate::health::{Outage, Progress, Report, Rest, Scope, Step, View};
 use crate::timing::{is_within, millis, now};
 
@@ -104,6 +105,8 @@ impl Core {
 
     /// Returns the report of this replica without its fault.
     fn measurements(&self) -> Report {
+        // Below this level nothing else moves a distant leader, so it must count as slow.
+        let is_leader_placed = self.records.load().level() >= LEVEL_0_2;
         let last_log_index = self.raft.metrics().borrow_watched().last_log_index;
         let patience = self.timing.patience();
         let link_patience = self.link_patience();
@@ -118,7 +121,7 @@ impl Core {
             declines: self.disk.is_low() || self.records.load().must_not_vote(self.id()),
             rests: health.rest.lasts(now()),
             preferred_zone: self.leader_preferences.lock().zone.clone(),
-            distances: self.probes.distances(),
+            distances: if is_leader_placed { self.probes.distances() } else { BTreeMap::new() },
             sync: health.disk.expected(),
             usual_sync: health.disk.usual(),
             links: health.links.iter().map(|(id, step)| (*id, link(step))).collect(),
