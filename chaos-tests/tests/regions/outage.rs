@@ -85,6 +85,9 @@ async fn move_clients(context: &Context, cluster_lines: &'static str) -> Result<
     regions.network.heal();
     let is_announced = |line: &str| line.contains("replica announced");
     log.wait_for("the announcement", healed, STEP_LIMIT, is_announced).await?;
+    regions.cluster.wait_restartable(B).await?;
+    let announcements = regions.cluster.replica(C)?.count_lines(healed, is_announced);
+    ensure!(announcements == 1, "the replica was declared dead again after its return");
     // The clients dial again, and no longer avoid the nearest replica.
     for other in [B, A] {
         regions.cluster.kill(other).await?;

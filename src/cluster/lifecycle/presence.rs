@@ -1,6 +1,7 @@
 //! Presence task of the leader: declares replicas dead that do not commit, and proposes a `Tick`
 //! when a deadline of the replicated state has passed.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hydrascale_proto::state::v1 as pb;
@@ -9,6 +10,7 @@ use hydrascale_raft::Status;
 use hydrascale_runtime::timers::ticks;
 use hydrascale_types::ReplicaId;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use crate::error::ProposeError;
 use crate::handle::Cluster;
@@ -21,6 +23,9 @@ const DOWN_AFTER: Duration = Duration::from_secs(10);
 /// Upper limit for any timing multiplier: below the grace period of a replica's nodes (25 s), so
 /// that they never stay online beyond it.
 const DOWN_AFTER_MAX: Duration = Duration::from_secs(20);
+/// Time for which a replica that has announced its return is not declared dead again. Its
+/// announcement can arrive before the report that it commits.
+const RETURN_GRACE: Duration = Duration::from_secs(5);
 
 /// Starts the presence task of the leader, and the recording of the history on every replica.
 pub fn spawn_presence(cluster: Cluster, timing_multiplier: u32, tasks: &mut JoinSet<()>) {
@@ -40,10 +45,16 @@ async fn record_history(cluster: Cluster, timing_multiplier: u32) {
 
 async fn run(cluster: &Cluster, down_after: Duration) {
     let mut ticks = ticks(CHECK_INTERVAL);
+    let mut seen_down = BTreeMap::<ReplicaId, Instant>::new();
     loop {
         ticks.tick().await;
+        seen_down.retain(|_, at| at.elapsed() < RETURN_GRACE);
         for (id, silence) in failed(&cluster.status(), down_after) {
-            declare_down(cluster, id, silence).await;
+            if cluster.state().replica(id).is_some_and(|replica| replica.down_since.is_some()) {
+                seen_down.insert(id, Instant::now());
+            } else if !seen_down.contains_key(&id) {
+                declare_down(cluster, id, silence).await;
+            }
         }
         if cluster.state().next_deadline().is_some_and(|deadline| deadline <= cluster.now()) {
             log_failure("tick", cluster.propose(Op::Tick(pb::Tick {})).await.map(drop));
