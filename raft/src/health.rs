@@ -3,6 +3,7 @@
 
 mod distance;
 mod evidence;
+mod lag;
 mod outage;
 mod placement;
 mod probation;
@@ -14,6 +15,7 @@ mod view;
 
 pub(crate) use self::distance::Distance;
 pub(crate) use self::evidence::Evidence;
+pub(crate) use self::lag::Lag;
 pub use self::outage::{Outage, Scope};
 pub(crate) use self::placement::{Comparison, Placement};
 pub(crate) use self::rest::Rest;

@@ -132,6 +132,12 @@ impl Timing {
         self.ms(2000)
     }
 
+    /// Age of its state from which a replica that lacks entries has a fault, although they arrive.
+    /// Its clients would miss revocations for longer than those of a replica that is cut off.
+    pub(crate) fn lag_max(self) -> Duration {
+        self.ms(30_000)
+    }
+
     /// Time that is added to a timeout on a link with this round trip. TCP needs eight round trips
     /// and 1.4 s for a segment that is lost three times; with this, [`Self::patience`] covers that.
     pub(crate) fn allowance(self, round_trip: Duration) -> Duration {

@@ -26,6 +26,7 @@ pub(super) fn release() -> Vec<Scenario> {
         "replication: a new replica behind 10 Mbit/s receives the log once" => catch_up,
         "replication: a replica behind 1 Mbit/s receives a snapshot once" => snapshot,
         "replication: an overloaded link is named, and large writes wait or are refused" => overload,
+        "replication: a replica that is far behind is not ready while it catches up" => far_behind,
         "replication: steady writes survive 3 % loss" => steady_writes,
     ];
     all.into_iter()
@@ -153,6 +154,31 @@ async fn overload(context: Context) -> Result<()> {
         wait_for_warning(false).await
     })
     .await
+}
+
+async fn far_behind(context: Context) -> Result<()> {
+    let regions = Regions::start(&context).await?;
+    let rest = regions.rest(A).await?;
+    let term = regions.cluster.term().await?;
+    regions.network.set_access(replica_ip(C), Link { mbit: Some(1), ..Link::default() });
+    for _ in 0..12 {
+        rest.ok("PUT", "/policy", policy(900)).await?;
+    }
+    let wait_for_fault = async |is_expected: bool| {
+        until_ok("the fault follows the lag", WAIT_LIMIT, async || {
+            let findings = regions.cluster.status(A).await?["findings"].to_string();
+            ensure!(findings.contains("replica 3 is far behind") == is_expected, "{findings}");
+            Ok(())
+        })
+        .await
+    };
+    wait_for_fault(true).await?;
+    let ready = regions.cluster.replicas()[C].readiness().await?.status;
+    ensure!(ready == 503, "the readiness check responded with {ready}");
+    regions.network.set_access(replica_ip(C), Link::default());
+    wait_for_fault(false).await?;
+    ensure!(regions.cluster.term().await? == term, "the leader changed");
+    Ok(())
 }
 
 async fn steady_writes(context: Context) -> Result<()> {

@@ -9,7 +9,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use super::Core;
 use super::elections::ElectionPause;
 use crate::LEVEL_0_2;
-use crate::health::{Outage, Progress, Report, Rest, Scope, Step, View};
+use crate::health::{Lag, Outage, Progress, Report, Rest, Scope, Step, View};
 use crate::timing::{is_within, millis, now};
 
 /// Timers and reports from which the health follows.
@@ -21,6 +21,7 @@ pub(crate) struct Health {
     pub(super) log: Progress,
     /// The applied index follows the entries that are here and committed.
     apply: Progress,
+    lag: Lag,
     pub(crate) rest: Rest,
     received: BTreeMap<u64, Received>,
     advanced_at: Option<Instant>,
@@ -151,6 +152,11 @@ impl Core {
                 "replica {id} applies no entries: unless it is installing a snapshot, check its disk \
                  and its processor"
             ))
+        } else if self.is_far_behind() {
+            Some(format!(
+                "replica {id} is far behind the leader: unless it catches up soon, check the \
+                 bandwidth between them"
+            ))
         } else {
             log.then(|| {
                 format!(
@@ -200,6 +206,11 @@ impl Core {
         }
     }
 
+    fn is_far_behind(&self) -> bool {
+        self.leader() != Some(self.id())
+            && self.health.lock().lag.exceeds(self.timing.lag_max(), self.timing.patience())
+    }
+
     fn is_halted(&self) -> bool {
         self.divergence.halted().is_some()
     }
@@ -237,7 +248,7 @@ impl Core {
         health.received.retain(|id, _| others.contains(id));
         let down = others.iter().filter(|id| !view.commits(**id)).map(|id| {
             let before = health.down_for.get(id).copied().unwrap_or_default();
-            let counts = fault.is_none() && !self.is_sending_snapshot(*id);
+            let counts = fault.is_none() && !self.is_sending_bulk(*id);
             (*id, if counts { before.saturating_add(passed) } else { before })
         });
         health.down_for = down.collect();
@@ -266,7 +277,15 @@ impl Core {
             // Only the leader can tell whether its uncommitted entries advance, and it reports that.
             leader => leader.and_then(|id| Some(self.probes.last(id)?.applied_index)),
         };
+        let leader_applied = match leader {
+            Some(leader) if leader == self.id() => Some(applied),
+            leader => leader
+                .and_then(|id| self.probes.last(id))
+                .filter(|answer| is_within(Some(answer.at), self.timing.stall()))
+                .map(|answer| answer.applied_index),
+        };
         let health = &mut *self.health.lock();
+        health.lag.observe(applied, leader_applied, passed);
         health.disk.advance(passed);
         for (to, link) in &mut health.links {
             match self.delivered_within(*to, passed) {

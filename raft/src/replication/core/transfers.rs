@@ -54,21 +54,21 @@ impl Core {
         }
     }
 
-    /// Returns true if `to` is receiving a snapshot from this replica.
-    pub(super) fn is_sending_snapshot(&self, to: u64) -> bool {
-        is_within(self.pool.snapshot_window(to).advanced_at, self.timing.stall())
+    /// Returns true if `to` is receiving a snapshot from this replica, or entries that fill the link.
+    pub(super) fn is_sending_bulk(&self, to: u64) -> bool {
+        let period = self.timing.stall();
+        let was_full = is_within(self.pool.log_window(to).full_at, period);
+        (was_full && self.delivered_within(to, period))
+            || is_within(self.pool.snapshot_window(to).advanced_at, period)
     }
 
     /// Returns true if bulk data has recently filled a link of this replica. Round trips then show
     /// the load, and not the quality of the links.
     pub(crate) fn is_transferring(&self) -> bool {
         let period = self.timing.stall();
-        self.others().into_iter().any(|id| {
-            let was_full = is_within(self.pool.log_window(id).full_at, period);
-            (was_full && self.delivered_within(id, period))
-                || self.is_sending_snapshot(id)
-                || self.arrived_within(id, period)
-        })
+        self.others()
+            .into_iter()
+            .any(|id| self.is_sending_bulk(id) || self.arrived_within(id, period))
     }
 
     /// Returns the longest time that a request which began at `began` may still take.
