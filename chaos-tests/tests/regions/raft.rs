@@ -25,6 +25,7 @@ pub(super) fn release() -> Vec<Scenario> {
         "replication: each site writes a large policy through a leader behind 1 Mbit/s" => narrow_leader,
         "replication: a new replica behind 10 Mbit/s receives the log once" => catch_up,
         "replication: a replica behind 1 Mbit/s receives a snapshot once" => snapshot,
+        "replication: a new replica does not vote while it lacks a few large entries" => late_vote,
         "replication: an overloaded link is named, and large writes wait or are refused" => overload,
         "replication: a replica that is far behind is not ready while it catches up" => far_behind,
         "replication: steady writes survive 3 % loss" => steady_writes,
@@ -123,6 +124,22 @@ async fn join_behind(context: &Context, regions: &mut Regions, mbit: u32) -> Res
     context.measured("join", format!("{received} bytes in {:.1?}", began.elapsed()));
     ensure!(received < needed * 13 / 10, "received {received} bytes for a log of {needed}");
     ensure!(regions.cluster.term().await? == term, "the leader changed");
+    Ok(())
+}
+
+async fn late_vote(context: Context) -> Result<()> {
+    let mut regions = Regions::start(&context).await?;
+    let rest = regions.rest(A).await?;
+    fill_log(&regions, 60).await?;
+    let host = replica_ip(regions.cluster.size());
+    regions.network.set_access(host, Link { mbit: Some(4), ..Link::default() });
+    let promoted = until_ok("the new replica votes", WAIT_LIMIT, async || {
+        let (_, status) = rest.call("GET", "/cluster/status", None).await?;
+        ensure!(status["members"][3]["voter"] == true, "{status}");
+        Ok(regions.network.received(host).bytes)
+    });
+    let (_, received) = tokio::try_join!(Box::pin(regions.cluster.grow()), promoted)?;
+    ensure!(received > 6_000_000, "it votes after {received} bytes of a log of 6 MB");
     Ok(())
 }
 

@@ -114,11 +114,16 @@ impl Core {
         let replication = metrics.replication.unwrap_or_default();
         let heartbeat = metrics.heartbeat.unwrap_or_default();
         let last = metrics.last_log_index.unwrap_or(0);
+        let view = self.view();
         let follows = |id: &u64| {
             let matched = replication.get(id).copied().flatten();
             let last_response = heartbeat.get(id).copied().flatten();
             let behind = matched.map(|log| last.saturating_sub(log.index()));
-            behind.is_some_and(|behind| behind <= CAUGHT_UP_ENTRIES)
+            // On a narrow link, a few large entries take minutes.
+            let has_membership = matched >= *metrics.membership_config.log_id();
+            let keeps_up = has_membership && view.commits(*id) && !self.is_sending_bulk(*id);
+            let behind_max = if keeps_up { CAUGHT_UP_ENTRIES } else { 0 };
+            behind.is_some_and(|behind| behind <= behind_max)
                 && last_response.is_some_and(|at| at.elapsed() < self.timing.election())
         };
         let membership = metrics.membership_config.membership();

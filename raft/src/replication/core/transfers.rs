@@ -55,7 +55,7 @@ impl Core {
     }
 
     /// Returns true if `to` is receiving a snapshot from this replica, or entries that fill the link.
-    pub(super) fn is_sending_bulk(&self, to: u64) -> bool {
+    pub(crate) fn is_sending_bulk(&self, to: u64) -> bool {
         let period = self.timing.stall();
         let was_full = is_within(self.pool.log_window(to).full_at, period);
         (was_full && self.delivered_within(to, period))
