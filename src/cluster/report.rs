@@ -211,10 +211,9 @@ fn sealing(status: &Status<MemberReport>, state: &State) -> Option<Finding> {
     if noise_key.is_some_and(|key| key != status.sealing_key) {
         return Some(outdated("only some of the secrets are sealed under the current key"));
     }
-    let mut members = status.members.iter();
-    let keys = |member: &MemberReport| member.status.sealing_keys.clone();
-    let first = keys(members.next()?).unwrap_or_default();
-    if members.any(|member| keys(member).is_some_and(|keys| keys != first)) {
+    let mut known = status.members.iter().filter_map(|member| member.status.sealing_keys.as_ref());
+    let first = known.next()?;
+    if known.any(|keys| keys != first) {
         let problem = "replicas have different sealing keys";
         return Some(Finding::new(FindingCode::SealingKeysDiffer, "cluster", problem));
     }
@@ -380,6 +379,18 @@ mod tests {
         cluster.ok(up(1, "two")).await;
         cluster.ok(up(3, "two")).await;
         assert_eq!(report(status(), &cluster.tailnets(), Vec::new()).findings, []);
+    }
+
+    #[tokio::test]
+    async fn an_unreachable_replica_does_not_count_as_having_other_sealing_keys() {
+        let (cluster, _control) = Tailnet::builder().start().await;
+        let key: KeyId = serde_json::from_value("a".repeat(16).into()).unwrap();
+        let mut status = status();
+        for (index, member) in status.members.iter_mut().enumerate() {
+            member.sealing_keys = (index == 2).then(|| vec![key]);
+        }
+        let warnings = report(status, &cluster.tailnets(), Vec::new()).warnings;
+        assert!(!warnings.concat().contains("different sealing keys"), "{warnings:?}");
     }
 
     #[tokio::test]
