@@ -103,6 +103,9 @@ pub const IDENTITY_REQUESTS_BURST: u32 = 60;
 pub const NODE_CHANGES_PER_SECOND: u32 = 1;
 /// Burst of these changes, such as the routes that an app connector learns after its start.
 pub const NODE_CHANGES_BURST: u32 = 100;
+/// Bytes of a description that count as one more change, so that a node with many routes cannot
+/// fill a link between replicas. An ordinary description has less than 2 KiB.
+pub const NODE_CHANGE_BYTES: usize = 8 * 1024;
 /// Maximum length of the audience of an identity token in bytes; real ones are short URLs.
 pub const AUDIENCE_BYTES_MAX: usize = 1024;
 /// Interval at which a request that waits for a login checks the state, even without a

@@ -10,9 +10,10 @@ use hydrascale_types::NodeId;
 
 use super::{
     IDENTITY_REQUESTS_BURST, IDENTITY_REQUESTS_PER_SECOND, LOGIN_SOURCES_MAX, LOGINS_BURST,
-    LOGINS_PER_SECOND, NODE_CHANGES_BURST, NODE_CHANGES_PER_SECOND, REFUSED_CLIENT_INTERVAL,
-    REFUSED_CLIENTS_BURST, SOURCE_LOGINS_BURST, SOURCE_LOGINS_PER_SECOND, SSH_REQUESTS_BURST,
-    SSH_REQUESTS_PER_SECOND, UNKNOWN_SOURCE_LOGIN_INTERVAL, UNKNOWN_SOURCE_LOGINS_BURST,
+    LOGINS_PER_SECOND, NODE_CHANGE_BYTES, NODE_CHANGES_BURST, NODE_CHANGES_PER_SECOND,
+    REFUSED_CLIENT_INTERVAL, REFUSED_CLIENTS_BURST, SOURCE_LOGINS_BURST, SOURCE_LOGINS_PER_SECOND,
+    SSH_REQUESTS_BURST, SSH_REQUESTS_PER_SECOND, UNKNOWN_SOURCE_LOGIN_INTERVAL,
+    UNKNOWN_SOURCE_LOGINS_BURST,
 };
 use crate::metrics::{ControlMetrics, Limit};
 
@@ -89,10 +90,19 @@ impl NodeLimiter {
 
     /// Takes one request; returns the seconds until one is available as the error.
     pub(crate) fn check(&self, node: NodeId) -> Result<(), u32> {
+        self.check_sized(node, 0)
+    }
+
+    /// Like [`Self::check`], for a request that adds this many bytes to the log.
+    pub(crate) fn check_sized(&self, node: NodeId, bytes: usize) -> Result<(), u32> {
         if self.0.len() >= LOGIN_SOURCES_MAX {
             self.0.retain_recent();
         }
-        self.0.check_key(&node).map_err(|_| 1)
+        let extra = u32::try_from(bytes / NODE_CHANGE_BYTES).unwrap_or(u32::MAX);
+        let cost = NonZeroU32::MIN.saturating_add(extra);
+        matches!(self.0.check_key_n(&node, cost), Ok(Ok(())))
+            .then_some(())
+            .ok_or_else(|| cost.get())
     }
 }
 
@@ -169,6 +179,14 @@ mod tests {
         assert_eq!(refused, 1);
         // On a slow computer some are available again while the first ones are taken.
         assert!((LOGINS_BURST..2 * LOGINS_BURST).contains(&passed), "{passed}");
+    }
+
+    #[test]
+    fn a_node_with_many_routes_cannot_write_megabytes_at_once() {
+        let limiter = NodeLimiter::of_changes();
+        let passed = (0..100).filter(|_| limiter.check_sized(NodeId(1), 48_000).is_ok());
+        assert_eq!(passed.count(), 16);
+        assert!((0..100).all(|_| limiter.check_sized(NodeId(2), 2000).is_ok()));
     }
 
     fn source(number: u32) -> Option<Source> {

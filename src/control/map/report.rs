@@ -138,7 +138,8 @@ fn limit_changes(session: &Session, update: &pb::UpdateNode) -> Result<(), Reply
         return Ok(());
     }
     let control = &session.control;
-    control.change_limiter().check(NodeId(update.node_id)).map_err(|wait| {
+    let bytes = update.hostinfo_json.len();
+    control.change_limiter().check_sized(NodeId(update.node_id), bytes).map_err(|wait| {
         control.metrics().limit_hit(Limit::NodeChanges);
         Reply::too_many("this node changes its description too often", wait)
     })
