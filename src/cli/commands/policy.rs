@@ -156,9 +156,9 @@ pub async fn run(command: PolicyCommand, context: &mut Context<'_, '_>) -> anyho
 }
 
 /// Returns the time that a replica gets in addition to `cli.timeout`, to check and store a policy
-/// of this length: a second for each 100 KB.
+/// of this length: a second for each 30 KB. It may have to cross a lossy link twice.
 const fn check_time(bytes: usize) -> Duration {
-    Duration::from_secs((bytes / 100_000) as u64)
+    Duration::from_secs((bytes / 30_000) as u64)
 }
 
 fn read(context: &mut Context<'_, '_>, file: &str) -> anyhow::Result<String> {
