@@ -43,6 +43,23 @@ fn the_preferred_router_takes_its_route_back_after_a_minute_without_a_failure() 
 }
 
 #[test]
+fn a_router_that_was_cut_off_with_its_site_gets_its_clients_back_at_once() {
+    let mut sites = Sites::new("");
+    sites.set_regional(true);
+    let [at_a, at_b, at_c] = [A, B, C].map(|region| sites.add_router(region));
+    sites.net.probe(at_b, false);
+    sites.net.probe(at_c, false);
+    sites.net.ok(op::replica_down(3, 1));
+    assert_eq!(sites.routers(), [at_a; 3]);
+    sites.net.start_replica(3);
+    sites.net.probe(at_b, true);
+    sites.net.probe(at_c, true);
+    let routers = sites.routers();
+    assert_eq!(routers[2], at_c);
+    assert!(!routers.contains(&at_b), "its site was never cut off");
+}
+
+#[test]
 fn clients_use_the_router_of_their_region_or_else_the_nearest_one() {
     for policy in ["", VIA] {
         let mut sites = Sites::new(policy);

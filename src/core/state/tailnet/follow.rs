@@ -43,6 +43,9 @@ impl Txn<'_> {
                 self.put_node((**node).clone());
             }
         }
+        for replica in before.replicas() {
+            self.forgive_routers_near(replica);
+        }
         if let Some((old, new)) = before.entry().zip(self.state.entry())
             && old.providers.iter().any(|provider| !new.providers.contains(provider))
         {

@@ -55,9 +55,15 @@ impl Txn<'_> {
             // Only the leader ends this, so that a replica that keeps failing does not move clients.
             relay_silent: old.as_ref().is_some_and(|old| old.relay_silent),
             removed_at: None,
-            ended: old.map(|old| self.ended_incarnations(&old, op.incarnation)).unwrap_or_default(),
+            ended: old
+                .as_ref()
+                .map(|old| self.ended_incarnations(old, op.incarnation))
+                .unwrap_or_default(),
         };
         self.put_replica(replica);
+        if let Some(old) = &old {
+            self.forgive_routers_near(old);
+        }
         Ok(done(region_id.map_or(0, |id| u64::from(id.0))))
     }
 

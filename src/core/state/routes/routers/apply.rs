@@ -10,7 +10,7 @@ use ipnet::IpNet;
 use super::Primary;
 use crate::apply::result::{OpResult, done};
 use crate::apply::txn::Txn;
-use crate::{NodeChange, State};
+use crate::{NodeChange, Replica, State};
 
 impl Txn<'_> {
     pub(crate) fn set_router_health(&mut self, op: &SetRouterHealth) -> OpResult {
@@ -146,6 +146,22 @@ impl Txn<'_> {
 
     fn delays_failback(&self, id: NodeId) -> bool {
         self.ctx.level >= LEVEL_0_2 && self.state.has_failback(id)
+    }
+
+    /// Forgets the failures of the routers in the region of a replica that has returned. Their site
+    /// was probably cut off, and they kept working for its clients.
+    pub(crate) fn forgive_routers_near(&mut self, before: &Replica) {
+        let is_up = self.state.replica(before.id).is_some_and(|now| now.down_since.is_none());
+        if before.down_since.is_none() || !is_up || before.region_id.is_none() {
+            return;
+        }
+        for row in self.state.routers.clone().values().filter(|row| row.has_failed) {
+            let id = NodeId(row.node_id);
+            let region = self.state.node(id).and_then(|node| self.state.services.region_of(node));
+            if region == before.region_id {
+                self.end_failback_delay(id);
+            }
+        }
     }
 
     pub(crate) fn end_failback_delay(&mut self, id: NodeId) {
