@@ -11,6 +11,7 @@
 #![allow(clippy::unwrap_used, clippy::new_without_default, reason = "fixtures of tests")]
 
 mod builder;
+mod company;
 #[cfg(test)]
 pub(super) mod oauth;
 pub mod op;
@@ -25,6 +26,7 @@ mod values;
 #[cfg(test)]
 pub(super) mod webhooks;
 
+pub use hydrascale_company::{Company, PolicyEdit};
 use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Command, Outcome, RefusalCode, outcome};
