@@ -12,6 +12,7 @@ use hydrascale_kit::program::Program;
 use crate::bench::Side;
 use crate::regions::Measure;
 use crate::rows::{self, Rows};
+use crate::tailnets::hostile::Attack;
 
 /// Measure the server beside an earlier version, its peers and the limits of the machine
 #[derive(Parser)]
@@ -47,6 +48,9 @@ pub(crate) struct Arguments {
     /// Run only these measures of the row `regions` [default: all]
     #[arg(long, value_delimiter = ',')]
     pub(crate) measures: Vec<Measure>,
+    /// Run only these attacks of the row `hostile` [default: each]
+    #[arg(long, value_delimiter = ',')]
+    pub(crate) attacks: Vec<Attack>,
     /// Number of samples for each median of the row `regions` [default: depends on the measure]
     #[arg(long)]
     pub(crate) samples: Option<NonZeroUsize>,

@@ -17,6 +17,7 @@ use crate::etcd::Etcd;
 use crate::profile::Profile;
 use crate::regions::Measure;
 use crate::results::Results;
+use crate::tailnets::hostile::Attack;
 
 /// Subject of a measurement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]
@@ -113,6 +114,11 @@ impl Bench {
     /// Returns true if `--measures` selects this measure.
     pub(crate) fn wants_measure(&self, measure: Measure) -> bool {
         self.arguments.measures.is_empty() || self.arguments.measures.contains(&measure)
+    }
+
+    /// Returns true if `--attacks` selects this attack.
+    pub(crate) fn wants_attack(&self, attack: Attack) -> bool {
+        self.arguments.attacks.is_empty() || self.arguments.attacks.contains(&attack)
     }
 
     /// Returns the options that also apply to a child process.

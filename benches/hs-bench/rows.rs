@@ -52,6 +52,7 @@ const OPTIONAL: &[Rows] = rows! {
     ["api"], CURRENT => api::run;
     ["policy"], [] => policy::run;
     ["tailnets"], CURRENT => tailnets::run;
+    ["hostile"], CURRENT => tailnets::hostile::run;
     ["headscale"], headscale::SIDES => headscale::run;
 };
 

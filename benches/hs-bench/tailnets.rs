@@ -2,6 +2,7 @@
 
 mod fairness;
 mod first_ping;
+pub(crate) mod hostile;
 
 use std::time::Duration;
 

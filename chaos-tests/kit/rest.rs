@@ -82,6 +82,18 @@ impl Rest {
         Ok((response.status().as_u16(), response.text().await?.parse()?))
     }
 
+    /// Sends a URL-encoded form to a path below `/api/v2/oauth`, and returns the status.
+    pub async fn post_oauth(&self, path: &str, form: String) -> Result<u16> {
+        let url =
+            format!("{}://{}{}/api/v2/oauth{path}", self.scheme, self.next_server(), self.prefix);
+        let request =
+            self.http.post(url).header("content-type", "application/x-www-form-urlencoded");
+        let response = request.body(form).send().await?;
+        let status = response.status().as_u16();
+        response.bytes().await?;
+        Ok(status)
+    }
+
     /// Like [`Self::call`], for a request that must succeed.
     pub async fn ok(&self, method: &str, path: &str, body: Value) -> Result<Value> {
         let (status, answer) = self.call(method, path, Some(body)).await?;

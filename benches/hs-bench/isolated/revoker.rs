@@ -18,7 +18,8 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{sleep, timeout};
 
-const REVOCATIONS_MAX: usize = 30;
+/// Usual number of nodes to delete, which lasts for 15 seconds.
+pub(crate) const REVOCATIONS: usize = 30;
 /// Pause before each revocation.
 const PAUSE: Duration = Duration::from_millis(500);
 /// Interval between two attempts of one call.
@@ -39,11 +40,16 @@ impl Revoker {
         let mut rest = Rest::with_tls(cluster).await?;
         rest.servers.remove(victim);
         let key = cluster.create_auth_key("witness").await?;
-        Self::with_client(cluster, rest, key).await
+        Self::with_client(cluster, rest, key, REVOCATIONS).await
     }
 
     /// Joins the nodes to the replicas of `rest`, with a reusable pre-auth key of its tailnet.
-    pub(crate) async fn with_client(cluster: &Cluster, rest: Rest, key: String) -> Result<Self> {
+    pub(crate) async fn with_client(
+        cluster: &Cluster,
+        rest: Rest,
+        key: String,
+        revocations: usize,
+    ) -> Result<Self> {
         let servers = fleet::servers(&cluster.certificate(), &rest.servers).await?;
         let (running, is_running) = watch::channel(());
         let (ready, is_ready) = oneshot::channel();
@@ -52,7 +58,7 @@ impl Revoker {
             runtime.block_on(async {
                 let mut ids = Vec::new();
                 let mut witnesses = Vec::new();
-                for _ in 0..REVOCATIONS_MAX {
+                for _ in 0..revocations {
                     ids.push(join(&servers[0], &key).await?.0);
                 }
                 for server in &servers {

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use super::{as_operator, create_with_key};
 use crate::bench::{Bench, Sample, Side};
 use crate::isolated::prober::Prober;
-use crate::isolated::revoker::Revoker;
+use crate::isolated::revoker::{REVOCATIONS, Revoker};
 use crate::storm::OPTIONS;
 
 const WORKLOAD: &str = "tailnets-fairness";
@@ -42,7 +42,7 @@ async fn measure(bench: &Bench) -> Result<Vec<Sample>> {
     let operator = as_operator(&cluster, Rest::with_tls(&cluster).await?).await?;
     let noisy = client(&cluster, &create_with_key(&operator, "noisy").await?).await?;
     let key = create_with_key(&operator, "calm").await?;
-    let (revoker, [reads, writes]) = observe(&cluster, &key).await?;
+    let (revoker, [reads, writes]) = observe(&cluster, &key, REVOCATIONS).await?;
 
     let seconds = bench.seconds(SECONDS);
     let pids = cluster.pids();
@@ -75,20 +75,24 @@ async fn measure(bench: &Bench) -> Result<Vec<Sample>> {
 }
 
 /// Returns a client with its own connections for the tailnet of an API key.
-async fn client(cluster: &Cluster, key: &str) -> Result<Rest> {
+pub(super) async fn client(cluster: &Cluster, key: &str) -> Result<Rest> {
     let mut rest = Rest::with_tls(cluster).await?;
     key.clone_into(&mut rest.key);
     Ok(rest)
 }
 
 /// Prepares revocations in the tailnet of an API key, and starts reads and writes in it.
-async fn observe(cluster: &Cluster, key: &str) -> Result<(Revoker, [Prober; 2])> {
+pub(super) async fn observe(
+    cluster: &Cluster,
+    key: &str,
+    revocations: usize,
+) -> Result<(Revoker, [Prober; 2])> {
     let rest = client(cluster, key).await?;
     let made = rest.ok("POST", "/user", json!({ "name": "probe" })).await?;
     let user = made["user"]["id"].as_str().context("no user")?.to_owned();
     let rename = move || format!("/user/{user}/rename/u{:x}", rand::random::<u64>());
     let auth_key = rest.user_with_key("witness", json!({ "reusable": true })).await?;
-    let revoker = Revoker::with_client(cluster, rest, auth_key).await?;
+    let revoker = Revoker::with_client(cluster, rest, auth_key, revocations).await?;
     let reader = client(cluster, key).await?;
     let writer = client(cluster, key).await?;
     let reads = Prober::with_client(reader, "GET", || "/user".to_owned());
@@ -97,7 +101,7 @@ async fn observe(cluster: &Cluster, key: &str) -> Result<(Revoker, [Prober; 2])>
 }
 
 /// Sends storms and policies for `duration`. Returns the number of accepted policies.
-async fn overload(cluster: &Cluster, rest: &Rest, duration: Duration) -> Result<u32> {
+pub(super) async fn overload(cluster: &Cluster, rest: &Rest, duration: Duration) -> Result<u32> {
     let key = rest.user_with_key("people", json!({ "reusable": true }));
     let plan = Plan {
         servers: fleet::servers(&cluster.certificate(), &rest.servers).await?,

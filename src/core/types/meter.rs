@@ -16,11 +16,7 @@ impl Meter {
     /// Creates a meter. `budget` is the name of the limit in refusals and metrics, and includes
     /// the unit, as in `entry_steps`.
     pub const fn new(budget: &'static str, limit: u64) -> Self {
-        Self {
-            budget,
-            limit,
-            usage: Cell::new(0),
-        }
+        Self { budget, limit, usage: Cell::new(0) }
     }
 
     /// Adds `amount` to the usage, even if that exceeds the limit.
