@@ -378,7 +378,7 @@ impl ApprovedRoutes {
             let routes = node.subnets.iter().chain(&node.exits);
             all.extend(routes.map(|route| (*route, index)));
         }
-        all.sort_unstable();
+        all.sort_unstable_by_key(|(route, index)| (approved_routes::order(*route), *index));
         let routes: Vec<ApprovedRoute> = all
             .chunk_by(|one, next| one.0 == next.0)
             .filter_map(|entries| {

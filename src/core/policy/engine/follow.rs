@@ -83,9 +83,9 @@ impl Engine {
         changed_nodes.extend(table.unchanged_nodes(&renamed));
         let terms = self.plan.terms.as_slice();
         let names = &self.document.names;
-        let is_small = changed_nodes.len() <= INCREMENTAL_MAX
-            && Arc::ptr_eq(&self.table.approved_routes, &table.approved_routes);
-        let updated = is_small.then(|| self.terms.after(&changed_nodes, terms, names, &table));
+        let has_other_routes = !Arc::ptr_eq(&self.table.approved_routes, &table.approved_routes);
+        let updated = (changed_nodes.len() <= INCREMENTAL_MAX)
+            .then(|| self.terms.after(&changed_nodes, terms, names, &table, has_other_routes));
         let terms = updated.flatten().unwrap_or_else(|| {
             let readdressed = changed_nodes.iter().filter(|node| node.is_readdressed());
             let readdressed = NodeSet::of(readdressed.map(|node| node.index));

@@ -8,7 +8,7 @@ use crate::sets::node_set::NodeSet;
 /// The approved routes of all nodes, without duplicates; referred to by index.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ApprovedRoutes {
-    /// Sorted by route.
+    /// Sorted by [`order`].
     pub(crate) routes: Vec<ApprovedRoute>,
     /// Nodes with any of these routes.
     pub(crate) nodes_with_routes: NodeSet,
@@ -49,7 +49,8 @@ impl ApprovedRoutes {
 
     /// Returns the number of a route.
     pub(crate) fn number(&self, route: &IpNet) -> Option<usize> {
-        let found = self.routes.binary_search_by_key(route, |approved| approved.route);
+        let found =
+            self.routes.binary_search_by_key(&order(*route), |approved| order(approved.route));
         found.ok()
     }
 
@@ -65,4 +66,10 @@ impl ApprovedRoutes {
         let subnets = routes.filter(|approved| !approved.is_exit());
         NodeSet::of(subnets.flat_map(|approved| approved.nodes.iter().copied()))
     }
+}
+
+/// Returns the sort key of a route. Exit routes lead to every term that has a node, so they come first
+/// and keep their numbers when a subnet is added.
+pub(super) fn order(route: IpNet) -> (bool, IpNet) {
+    (route.prefix_len() > 0, route)
 }

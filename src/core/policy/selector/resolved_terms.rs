@@ -76,13 +76,14 @@ impl ResolvedTerm {
         self.node_addresses.get_or_init(|| self.scope.node_addresses(table))
     }
 
-    /// Returns the result after nodes have changed; `None` if other routes then lead to the term.
+    /// Returns the result after nodes have changed; the same `Arc` if it is equal.
     fn after(
         self: &Arc<Self>,
         changed_nodes: &[ChangedNode],
         is_named: impl Fn(&PolicyNode) -> bool,
         table: &NodeTable,
-    ) -> Option<Arc<Self>> {
+        has_other_routes: bool,
+    ) -> Arc<Self> {
         let mut nodes = Cow::Borrowed(&self.scope.nodes);
         let mut by_address = Cow::Borrowed(&self.by_address);
         let mut is_same = true;
@@ -100,8 +101,8 @@ impl ResolvedTerm {
             }
             is_same &= !(self.matches(index) && changed.is_readdressed());
         }
-        if is_same {
-            return Some(Arc::clone(self));
+        if is_same && !has_other_routes {
+            return Arc::clone(self);
         }
         let scope = AddressScope {
             nodes: nodes.into_owned(),
@@ -109,16 +110,18 @@ impl ResolvedTerm {
             is_internet: self.scope.is_internet,
         };
         let routes = table.approved_routes.overlapping(&scope, table);
-        (routes == self.routes).then(|| {
-            Arc::new(Self {
-                node_addresses: self.node_addresses_after(changed_nodes, &scope.nodes),
-                scope,
-                by_address: by_address.into_owned(),
-                routers: self.routers.clone(),
-                routes,
-                shown: self.shown.clone(),
-                texts: OnceLock::new(),
-            })
+        let routers = table.approved_routes.routers_of(&routes);
+        if is_same && routes == self.routes && routers == self.routers {
+            return Arc::clone(self);
+        }
+        Arc::new(Self {
+            node_addresses: self.node_addresses_after(changed_nodes, &scope.nodes),
+            scope,
+            by_address: by_address.into_owned(),
+            routers,
+            routes,
+            shown: self.shown.clone(),
+            texts: OnceLock::new(),
         })
     }
 
@@ -193,19 +196,25 @@ impl ResolvedTerms {
         Self { resolved_terms: resolved_terms.collect(), definitions: Arc::clone(&definitions) }
     }
 
-    /// Updates the terms after nodes or their owners have changed and routes have not. Returns `None`
-    /// if a change affects more than the changed node.
+    /// Updates the terms after nodes, their owners or their routes have changed. Returns `None` if a
+    /// change affects more than the changed node.
     pub(crate) fn after(
         &self,
         changed_nodes: &[ChangedNode],
         terms: &[Term],
         names: &Names,
         table: &NodeTable,
+        has_other_routes: bool,
     ) -> Option<Self> {
         let mut next = self.clone();
         let all = terms.iter().zip(&*self.definitions).zip(&mut next.resolved_terms);
         for ((term, definition), resolved) in all {
             let Term::Named(selector, _) = term else {
+                let resolve = || resolve_term(term, AddressScope::default(), None, table);
+                let later = has_other_routes.then(resolve);
+                if let Some(later) = later.filter(|later| !later.is_equal(resolved)) {
+                    *resolved = Arc::new(later);
+                }
                 continue;
             };
             if definition.has_posture_addresses && !changed_nodes.is_empty() {
@@ -216,7 +225,7 @@ impl ResolvedTerms {
                 names_node(selector, node, names, &table.users)
                     && definition.postures.as_ref().is_none_or(meets)
             };
-            *resolved = resolved.after(changed_nodes, is_named, table)?;
+            *resolved = resolved.after(changed_nodes, is_named, table, has_other_routes);
         }
         Some(next)
     }
