@@ -92,11 +92,6 @@ impl ServiceRoutes {
         names.is_some_and(|names| names.contains(&service.name))
     }
 
-    /// Returns the nodes to which some viewers may be routed.
-    pub(super) fn hosts(&self) -> impl Iterator<Item = NodeId> {
-        self.by_host.keys().copied()
-    }
-
     /// Returns true if some viewers may be routed to this node.
     pub(super) fn has_host(&self, id: NodeId) -> bool {
         self.by_host.contains_key(&id)
@@ -188,6 +183,36 @@ impl NetmapInput {
         let service = Some(service)
             .filter(|offered| offered.candidates.iter().all(|host| host.id != viewer))?;
         Some((service.host_for(self.placement(viewer))?, &service.routes))
+    }
+
+    /// Returns the viewers that get another route in a later input because a service has other
+    /// candidates or addresses.
+    pub(super) fn rerouted_viewers(&self, after: &Self) -> Vec<NodeId> {
+        if Arc::ptr_eq(&self.services, &after.services) {
+            return Vec::new();
+        }
+        let [old, new] = [self, after].map(|input| &input.services.services);
+        let mut changed = BTreeSet::new();
+        let mut hosts = BTreeSet::new();
+        for (name, service) in old.iter().chain(new) {
+            if old.get(name) != new.get(name) {
+                changed.insert(name.as_str());
+                hosts.extend(service.candidates.iter().map(|host| host.id));
+            }
+        }
+        // The policy engine reports the viewers that gain or lose a host or a service.
+        let engine = &after.engine;
+        let mut usable_by_class = BTreeMap::new();
+        let mut viewers = engine.viewers(&hosts);
+        viewers.retain(|&viewer| {
+            let usable = usable_by_class.entry(engine.route_class(viewer)).or_insert_with(|| {
+                let names = changed.iter().copied();
+                Vec::from_iter(names.filter(|name| engine.may_use_service(viewer, name)))
+            });
+            let mut names = usable.iter();
+            names.any(|name| self.service_route(viewer, name) != after.service_route(viewer, name))
+        });
+        viewers
     }
 
     /// Returns the hosts through which a viewer reaches other addresses in a later input.

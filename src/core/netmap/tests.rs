@@ -3,6 +3,7 @@
 mod aliases;
 mod attributes;
 mod authorization;
+mod company;
 mod connectors;
 mod convergence;
 mod dns_profiles;

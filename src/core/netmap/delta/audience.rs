@@ -4,7 +4,6 @@
 //! a viewer belongs to it.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use hydrascale_state::NodeChange;
 use hydrascale_types::{NodeId, UserId};
@@ -53,6 +52,7 @@ impl Delta {
         nodes.extend(self.change.nodes.keys());
         nodes.extend(self.nodes_of(&self.change.users));
         nodes.extend(self.nodes_of(&self.regrouped));
+        nodes.extend(self.before.rerouted_viewers(&self.after));
         // The parts are sorted already, which the stable sort uses.
         nodes.sort();
         nodes.dedup();
@@ -83,8 +83,8 @@ impl Delta {
         }
     }
 
-    /// Returns the nodes of which peers may get other fields, another owner's profile, other addresses of
-    /// services, other regional routes, or other DNS routes.
+    /// Returns the nodes of which peers may get other fields, another owner's profile, other regional
+    /// routes, or other DNS routes.
     fn nodes_that_differ_for_peers(&self) -> BTreeSet<NodeId> {
         let (before, after, change) = (&self.before, &self.after, &self.change);
         let changed = change
@@ -98,9 +98,6 @@ impl Delta {
         }
         if !before.has_same_regional_routes(after) {
             nodes.extend(before.regional().routers().chain(after.regional().routers()));
-        }
-        if change.services || !Arc::ptr_eq(&before.services, &after.services) {
-            nodes.extend(before.services.hosts().chain(after.services.hosts()));
         }
         nodes
     }
