@@ -5,8 +5,8 @@
 # ROW=headscale. Errors get no backtraces: in a storm, each refused connection of the load generator would capture one.
 # Both versions of the server link the shared RocksDB library of the tests.
 
-# Unless BASELINE is given, the row `regions` compares with version 0.1.0.
-ifeq ($(origin BASELINE) $(filter regions,$(ROW)),file regions)
+# Unless BASELINE is given, the rows `regions` and `company` compare with version 0.1.0.
+ifeq ($(origin BASELINE) $(if $(filter regions company,$(ROW)),named),file named)
 BASELINE := 8f1c640f
 endif
 

@@ -7,6 +7,7 @@ use std::path::{self, PathBuf};
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::builder::PossibleValuesParser;
 use clap::{Parser, Subcommand};
+use hydrascale_kit::fleet::Policy;
 use hydrascale_kit::program::Program;
 
 use crate::bench::Side;
@@ -45,13 +46,16 @@ pub(crate) struct Arguments {
     /// Number of runs of each side [default: depends on the row]
     #[arg(long)]
     pub(crate) pairs: Option<NonZeroUsize>,
+    /// Policy of the rows `joins`, `memory`, `idle`, `fan-out`, `workday`, `filters` and `reconnect`
+    #[arg(long, default_value = "company")]
+    pub(crate) policy: Policy,
     /// Run only these measures of the row `regions` [default: all]
     #[arg(long, value_delimiter = ',')]
     pub(crate) measures: Vec<Measure>,
     /// Run only these attacks of the row `hostile` [default: each]
     #[arg(long, value_delimiter = ',')]
     pub(crate) attacks: Vec<Attack>,
-    /// Number of samples for each median of the row `regions` [default: depends on the measure]
+    /// Number of samples for each median of the row `regions`, or of rounds of the row `company`
     #[arg(long)]
     pub(crate) samples: Option<NonZeroUsize>,
     /// Run one side of this measure, as a child process of the row `regions`

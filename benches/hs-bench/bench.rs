@@ -8,6 +8,7 @@ use std::{fmt, fs};
 use anyhow::{Context as _, Result};
 use clap::ValueEnum;
 use hydrascale_kit::cluster::{Cluster, Options};
+use hydrascale_kit::fleet::Policy;
 use hydrascale_kit::load::{Figure, quantile};
 use hydrascale_kit::{Context, runner};
 use serde::{Deserialize, Serialize};
@@ -136,6 +137,11 @@ impl Bench {
         self.arguments.samples.map_or(default, usize::from)
     }
 
+    /// Returns the value of `--policy`.
+    pub(crate) const fn policy(&self) -> Policy {
+        self.arguments.policy
+    }
+
     /// Returns the sizes of `--sizes`, or else `default`.
     pub(crate) fn sizes(&self, default: &[usize]) -> Vec<usize> {
         match self.arguments.sizes.as_slice() {
@@ -208,6 +214,7 @@ impl Bench {
             || cfg!(debug_assertions)
             || self.arguments.server.is_some()
             || self.arguments.profile
+            || self.arguments.policy != Policy::Company
             || self.arguments.seconds.is_some()
             || self.arguments.samples.is_some()
             || !self.arguments.sides.is_empty()

@@ -8,7 +8,7 @@ use hydrascale_kit::fleet::{self, Fleet, Plan, Policy, Start};
 use hydrascale_kit::rest::Rest;
 use serde_json::json;
 
-/// Node of a user who has no other, so that only the shared servers see it.
+/// Ephemeral node that few others see.
 pub(crate) struct CiNode(Fleet);
 
 impl CiNode {
@@ -36,6 +36,12 @@ impl CiNode {
             nodes.push(Self(Fleet::new(plan).await?));
         }
         Ok(nodes)
+    }
+
+    /// Returns the CI node with this number for a plan with [`Policy::Company`].
+    pub(crate) async fn of_company(plan: &Plan, number: usize) -> Result<Self> {
+        let first = plan.size + number;
+        Ok(Self(Fleet::part(plan.clone(), first..first + 1).await?))
     }
 
     /// Registers the node, and waits for its full map.

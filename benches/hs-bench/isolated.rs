@@ -1,18 +1,18 @@
-//! Rows that share one fleet under the policy of isolated users, because building it takes longer than
-//! most of the measurements.
+//! Rows that share one fleet in which users do not see each other, because building it takes longer
+//! than most of the measurements.
 
 mod memory;
 pub(crate) mod prober;
 mod reconnect;
 pub(crate) mod revoker;
-mod workday;
+pub(crate) mod workday;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use hydrascale_benches::floor;
-use hydrascale_kit::fleet::{Fleet, Policy, Start};
+use hydrascale_kit::fleet::{Fleet, Start};
 use hydrascale_kit::load::{Figure, cpu_time};
 use hydrascale_kit::{fleet, runner};
 
@@ -107,7 +107,7 @@ impl Pair<'_> {
         }
         let pids = cluster.pids();
         let mut memory = Memory::of_empty(&pids)?;
-        let plan = fleet::prepare(&cluster, Policy::Isolated, self.n);
+        let plan = fleet::prepare(&cluster, self.bench.policy(), self.n);
         let mut fleet = Fleet::new(self.timed(side, "created the users", plan).await?).await?;
         let mut samples = Vec::new();
         if !self.has(JOINS) {
@@ -136,7 +136,7 @@ impl Pair<'_> {
             samples.extend(self.samples(FAN_OUT, side, &self.fan_out(&mut fleet, &pids).await?));
         }
         if self.has(WORKDAY) || self.has(FILTERS) {
-            let day = Workday::prepare(&cluster, &mut fleet, self.n).await?;
+            let day = Workday::prepare(&cluster, &mut fleet).await?;
             samples.extend(self.workday(side, day, &pids).await?);
         }
         let lost = fleet.traffic().retries - retries;

@@ -14,6 +14,7 @@ mod budget;
 mod burst;
 mod ci_node;
 mod client;
+mod company;
 mod etcd;
 mod failover;
 mod floor;

@@ -5,8 +5,8 @@ use futures::future::LocalBoxFuture;
 
 use crate::bench::{Bench, Side, VERSIONS};
 use crate::{
-    api, budget, burst, client, failover, floor, headscale, isolated, logins, policy, regions,
-    registrations, relay, scale, small, snapshot, start, storm, tailnets,
+    api, budget, burst, client, company, failover, floor, headscale, isolated, logins, policy,
+    regions, registrations, relay, scale, small, snapshot, start, storm, tailnets,
 };
 
 /// Rows that one function measures.
@@ -47,6 +47,7 @@ const OPTIONAL: &[Rows] = rows! {
     ["follower"], CURRENT => failover::follower;
     ["steady"], CURRENT => failover::steady;
     ["regions"], VERSIONS => regions::run;
+    ["company"], VERSIONS => company::run;
     ["snapshot"], CURRENT => snapshot::run;
     ["logins"], CURRENT => logins::run;
     ["api"], CURRENT => api::run;

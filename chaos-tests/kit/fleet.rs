@@ -150,7 +150,8 @@ impl Fleet {
         let clients = numbers.clone().map(|number| {
             let identity = Identity::generate(&mut rand::rng());
             let hostname = format!("n{name:08x}-{number}");
-            let node = StandardNode::new(identity, hostname, number.try_into()?);
+            let mut node = StandardNode::new(identity, hostname, number.try_into()?);
+            node.extra_hostinfo = plan.policy.hostinfo(number, plan.size);
             Ok(Arc::new(Client::new(Arc::clone(&plan), server_key, number, node)))
         });
         Ok(Self { clients: clients.collect::<Result<_>>()?, plan, numbers, tasks: JoinSet::new() })
@@ -232,6 +233,34 @@ impl Fleet {
     pub async fn change_endpoint(&self, index: usize) -> Result<()> {
         let client = self.clients.get(index).context("the fleet is too small")?;
         client.change_endpoint().await.map(drop)
+    }
+
+    /// Replaces the advertised routes of the client at `index`.
+    pub async fn advertise(&self, index: usize, routes: &[String]) -> Result<()> {
+        let client = self.clients.get(index).context("the fleet is too small")?;
+        client.change(|node| node.extra_hostinfo["RoutableIPs"] = routes.into()).await.map(drop)
+    }
+
+    /// Waits until the clients at these indexes have a message that arrived after `since`.
+    pub async fn messages(&mut self, indexes: &[usize], since: Instant) -> Result<()> {
+        self.until_all(|index, status| {
+            ensure!(
+                status.changed_at > Some(since) || !indexes.contains(&index),
+                "it has no message"
+            );
+            Ok(())
+        })
+        .await
+    }
+
+    /// Returns the number of clients that have received more than keep-alives after `since`.
+    pub fn receivers(&self, since: Instant) -> usize {
+        self.clients.iter().filter(|client| client.status().changed_at > Some(since)).count()
+    }
+
+    /// Returns the numbers of the nodes that belong to users.
+    pub fn laptops(&self) -> Range<usize> {
+        self.plan.policy.laptops(self.plan.size)
     }
 
     /// Returns the node ID of the client at `index`, which must have a netmap.

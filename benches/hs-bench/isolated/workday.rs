@@ -1,4 +1,4 @@
-//! Row `workday`: changes that few nodes see, or none. Row `filters`: a change of every node's filter.
+//! Row `workday`: changes that few nodes see, or none. Row `filters`: a change of most filters.
 
 use std::time::{Duration, Instant};
 
@@ -22,7 +22,7 @@ const INTERVAL: Duration = Duration::from_millis(300);
 /// The next change waits until the replicas use less than half of a core for this time.
 const QUIET: Duration = Duration::from_millis(100);
 /// Time in which each stream gets one ping, so that the idle work is measured evenly.
-const PING_PERIOD: Duration = Duration::from_secs(25);
+pub(crate) const PING_PERIOD: Duration = Duration::from_secs(25);
 const SERVERS: usize = 20;
 const NODES_PER_USER: usize = 5;
 /// Numbers of laptops that change, and of nodes that join and leave, in a round of the mixed load.
@@ -32,7 +32,6 @@ const CI_NODES_PER_ROUND: usize = 2;
 /// Connected fleet whose idle cost is known.
 pub(super) struct Workday<'a> {
     fleet: &'a mut Fleet,
-    n: usize,
     rest: Rest,
     pids: Vec<u32>,
     policy: Value,
@@ -42,7 +41,7 @@ pub(super) struct Workday<'a> {
 }
 
 impl<'a> Workday<'a> {
-    pub(super) async fn prepare(cluster: &Cluster, fleet: &'a mut Fleet, n: usize) -> Result<Self> {
+    pub(super) async fn prepare(cluster: &Cluster, fleet: &'a mut Fleet) -> Result<Self> {
         let rest = Rest::with_tls(cluster).await?;
         let pids = cluster.pids();
         let (_, stored) = rest.call("GET", "/policy", None).await?;
@@ -53,7 +52,6 @@ impl<'a> Workday<'a> {
             policy: stored["policy"].as_str().context("no policy")?.parse()?,
             idle: idle_share(fleet, &pids, PING_PERIOD).await?,
             fleet,
-            n,
             rest,
             pids,
             ci_nodes,
@@ -69,14 +67,15 @@ impl<'a> Workday<'a> {
         Ok(figures)
     }
 
-    /// Measures a change of the ports of all rules.
+    /// Measures a change of the ports of the laptops and the shared servers.
     pub(super) async fn filters(&mut self) -> Result<Figure> {
         let text = self.policy.to_string();
         let narrow = async |rest: &Rest, _: &Fleet, turn: usize| {
             let text = text.replace(":*\"", [":1-1024\"", ":*\""][turn % 2]);
             set_policy(rest, &text.parse()?).await
         };
-        self.cost("cpu per change", ROUNDS, self.n, narrow).await
+        let receivers = SERVERS + self.fleet.laptops().len();
+        self.cost("cpu per change", ROUNDS, receivers, narrow).await
     }
 
     /// Returns the CPU time of one of `count` changes without the idle work. Each must cause a message
@@ -111,7 +110,7 @@ impl<'a> Workday<'a> {
         };
         let group = async |rest: &Rest, _: &Fleet, turn| {
             let mut policy = policy.clone();
-            policy["groups"] = json!({ format!("group:unused{turn}"): ["user1@"] });
+            policy["groups"][format!("group:unused{turn}")] = json!(["user1@"]);
             set_policy(rest, &policy).await
         };
         // Every second change removes the rule again.
@@ -150,15 +149,15 @@ impl<'a> Workday<'a> {
     /// In each round of a second, ten laptops change, and two nodes join and leave again.
     async fn mix(&mut self) -> Result<Figure> {
         let mut nodes = std::mem::take(&mut self.ci_nodes);
-        let laptops = self.n - SERVERS;
+        let laptops = self.fleet.laptops();
         let round = async |rest: &Rest, fleet: &Fleet, turn: usize| {
             let changes = async {
                 let mut ticks =
                     interval(Duration::from_secs(1) / u32::try_from(LAPTOPS_PER_ROUND)?);
                 for step in 0..LAPTOPS_PER_ROUND {
                     ticks.tick().await;
-                    let laptop = (turn * LAPTOPS_PER_ROUND + step) * NODES_PER_USER % laptops;
-                    fleet.change_endpoint(SERVERS + laptop).await?;
+                    let laptop = (turn * LAPTOPS_PER_ROUND + step) * NODES_PER_USER % laptops.len();
+                    fleet.change_endpoint(laptops.start + laptop).await?;
                 }
                 anyhow::Ok(())
             };
@@ -177,13 +176,14 @@ impl<'a> Workday<'a> {
 }
 
 /// Waits until the replicas have finished the work of a change.
-async fn until_quiet(fleet: &mut Fleet, pids: &[u32]) -> Result<()> {
+pub(crate) async fn until_quiet(fleet: &mut Fleet, pids: &[u32]) -> Result<()> {
     fleet.hold(INTERVAL.saturating_sub(QUIET)).await?;
     while idle_share(fleet, pids, QUIET).await? >= 0.5 {}
     Ok(())
 }
 
-async fn set_policy(rest: &Rest, policy: &Value) -> Result<()> {
+/// Replaces the policy.
+pub(crate) async fn set_policy(rest: &Rest, policy: &Value) -> Result<()> {
     let body = json!({"policy": policy.to_string()});
     rest.ok("PUT", "/policy", body).await.map(drop)
 }

@@ -118,9 +118,17 @@ impl Client {
 
     /// Changes an endpoint and reports it. Returns the new endpoints and the time of the request.
     pub(super) async fn change_endpoint(&self) -> Result<(Digest, Instant)> {
+        self.change(StandardNode::change_endpoint).await
+    }
+
+    /// Changes the node and reports it. Returns its endpoints and the time of the request.
+    pub(super) async fn change(
+        &self,
+        edit: impl FnOnce(&mut StandardNode),
+    ) -> Result<(Digest, Instant)> {
         let (node, connection) = {
             let mut status = self.status();
-            status.node.change_endpoint();
+            edit(&mut status.node);
             (status.node.clone(), status.connection.clone())
         };
         let mut connection = connection.context("the node is not connected")?;
@@ -280,7 +288,7 @@ impl Client {
     }
 
     fn auth_key(&self) -> &str {
-        &self.plan.auth_keys[self.plan.policy.auth_key_of(self.number)]
+        &self.plan.auth_keys[self.plan.policy.auth_key_of(self.number, self.plan.size)]
     }
 }
 

@@ -80,8 +80,7 @@ impl Model {
             seen.push(number);
         }
         seen.sort_unstable();
-        let expected: Vec<usize> = self.policy.peers(viewer, self.nodes.len()).collect();
-        compare("peer", &seen, &expected)
+        compare("peer", &seen, &self.policy.peers(viewer, self.nodes.len()))
     }
 
     fn check_filter(&self, viewer: usize, netmap: &Netmap) -> Result<()> {
@@ -97,7 +96,7 @@ impl Model {
         accepted.dedup();
         let sources = self.policy.sources(viewer, self.nodes.len());
         let mut expected: Vec<IpAddr> =
-            sources.flat_map(|node| &self.addresses[node]).copied().collect();
+            sources.into_iter().flat_map(|node| &self.addresses[node]).copied().collect();
         expected.sort_unstable();
         compare("filter source", &accepted, &expected)
     }

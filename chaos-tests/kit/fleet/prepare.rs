@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use crate::fleet::{Plan, Policy};
 use crate::noise::Server;
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use serde_json::json;
+use hydrascale_company::{Company, Role};
+use serde_json::{Map, json};
 
 use crate::cluster::{Cluster, Tls};
 use crate::rest::Rest;
@@ -26,6 +27,7 @@ pub async fn prepare(cluster: &Cluster, policy: Policy, size: usize) -> Result<P
     let auth_keys = match policy {
         Policy::AllowAll => vec![cluster.create_auth_key("people").await?],
         Policy::Isolated => isolate(cluster, policy.auth_keys(size)).await?,
+        Policy::Company => create_company(cluster, size).await?,
     };
     Ok(Plan {
         servers: servers(&cluster.certificate(), &cluster.client_addresses()).await?,
@@ -53,13 +55,37 @@ async fn isolate(cluster: &Cluster, count: usize) -> Result<Vec<String>> {
     rest.ok("POST", "/user", json!({ "name": TAG_OWNER })).await?;
     let policy = json!({ "policy": Policy::isolated_text(TAG_OWNER) });
     rest.ok("PUT", "/policy", policy).await?;
-    let tagged = json!({
+    keys.insert(0, tagged_key(&rest, &[Policy::SERVER_TAG.to_owned()], false).await?);
+    Ok(keys)
+}
+
+/// Creates the users and the policy of a company, and returns the pre-auth key of each role.
+async fn create_company(cluster: &Cluster, size: usize) -> Result<Vec<String>> {
+    ensure!(size >= Company::NODES_MIN, "a company has at least {} nodes", Company::NODES_MIN);
+    let company = Company::new(size);
+    let rest = Rest::with_tls(cluster).await?;
+    let policy = company.policy();
+    // Keys need their tags, and the rest of the policy needs the users.
+    let tags = Map::from_iter(company.roles().flat_map(Role::tags).map(|tag| (tag, json!([]))));
+    rest.ok("PUT", "/policy", json!({ "policy": json!({ "tagOwners": tags }).to_string() }))
+        .await?;
+    let create = async |role: Role| match role.user() {
+        Some(name) => rest.user_with_key(&name, json!({ "reusable": true })).await,
+        None => tagged_key(&rest, &role.tags(), role == Role::Ci).await,
+    };
+    let keys: Vec<String> =
+        stream::iter(company.roles()).map(create).buffered(USERS_AT_A_TIME).try_collect().await?;
+    rest.ok("PUT", "/policy", json!({ "policy": policy.to_string() })).await?;
+    Ok(keys)
+}
+
+async fn tagged_key(rest: &Rest, tags: &[String], ephemeral: bool) -> Result<String> {
+    let key = json!({
         "reusable": true,
-        "aclTags": [Policy::SERVER_TAG],
+        "ephemeral": ephemeral,
+        "aclTags": tags,
         "expiration": "2999-01-01T00:00:00Z",
     });
-    let made = rest.ok("POST", "/preauthkey", tagged).await?;
-    let key = made["preAuthKey"]["key"].as_str().context("no key")?;
-    keys.insert(0, key.to_owned());
-    Ok(keys)
+    let made = rest.ok("POST", "/preauthkey", key).await?;
+    Ok(made["preAuthKey"]["key"].as_str().context("no key")?.to_owned())
 }

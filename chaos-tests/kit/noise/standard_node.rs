@@ -20,6 +20,8 @@ pub(crate) struct StandardNode {
     pub(crate) identity: Identity,
     pub(crate) hostname: String,
     pub(crate) home_derp: u32,
+    /// Fields that are added to the usual Hostinfo, as an object or null.
+    pub(crate) extra_hostinfo: Value,
     number: u32,
     /// Port of the last endpoint.
     port: u16,
@@ -28,7 +30,14 @@ pub(crate) struct StandardNode {
 impl StandardNode {
     /// Creates a node whose endpoints and home relay are derived from `number`.
     pub(crate) const fn new(identity: Identity, hostname: String, number: u32) -> Self {
-        Self { identity, hostname, home_derp: 1 + number % REGIONS, number, port: WIREGUARD_PORT }
+        Self {
+            identity,
+            hostname,
+            home_derp: 1 + number % REGIONS,
+            extra_hostinfo: Value::Null,
+            number,
+            port: WIREGUARD_PORT,
+        }
     }
 
     /// Returns the endpoints. Their addresses are reserved for benchmarks or private.
@@ -78,6 +87,9 @@ impl StandardNode {
         hostinfo["OSVersion"] = "6.12.0".into();
         hostinfo["Distro"] = "debian".into();
         hostinfo["Machine"] = "x86_64".into();
+        for (name, value) in self.extra_hostinfo.as_object().into_iter().flatten() {
+            hostinfo[name] = value.clone();
+        }
         hostinfo
     }
 
