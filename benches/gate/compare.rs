@@ -18,7 +18,7 @@ fn tolerance(metric: Metric, expected: u64) -> u64 {
         Metric::Instructions => expected * 3 / 100,
         Metric::Allocations => (expected * 3 / 100).max(ALLOCATIONS_SLACK),
         Metric::Bytes => expected / 100,
-        Metric::Streams => 0,
+        Metric::Streams | Metric::Receivers => 0,
     }
 }
 

@@ -21,6 +21,8 @@ pub(crate) enum Metric {
     Bytes,
     /// Map streams that a change has woken.
     Streams,
+    /// Map streams that have received a message.
+    Receivers,
 }
 
 impl fmt::Display for Metric {
@@ -30,6 +32,7 @@ impl fmt::Display for Metric {
             Self::Allocations => "allocations",
             Self::Bytes => "bytes",
             Self::Streams => "streams",
+            Self::Receivers => "receivers",
         })
     }
 }

@@ -18,6 +18,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
+use hydrascale_company::Company;
 
 use self::figures::{Figures, Metric};
 use self::meter::Section;
@@ -34,25 +35,28 @@ struct Arguments {
     /// Keep the profile of each workload in this directory, for callgrind_annotate
     #[arg(long, value_name = "DIR")]
     profiles: Option<PathBuf>,
+    /// Number of nodes of the company, up to 3,000; only the default has expected figures
+    #[arg(long, value_name = "NODES", default_value_t = 200)]
+    company: usize,
     /// Only run the workloads, and print their sections as JSON
-    #[arg(long, hide = true, exclusive = true)]
+    #[arg(long, hide = true, conflicts_with = "expected")]
     workloads: bool,
 }
 
 fn main() -> Result<()> {
     let arguments = Arguments::parse();
     let Some(file) = arguments.expected else {
-        println!("{}", serde_json::to_string(&workloads::run()?)?);
+        println!("{}", serde_json::to_string(&workloads::run(Company::new(arguments.company))?)?);
         return Ok(());
     };
     let measured = if callgrind::is_installed() {
-        measure(arguments.profiles.as_deref())?
+        measure(arguments.profiles.as_deref(), arguments.company)?
     } else {
         let missing = "valgrind is missing: run `.ci/tools valgrind` to install it";
         let on_ci = env::var("CI").is_ok_and(|ci| ci == "true");
         ensure!(!on_ci && !arguments.update, missing);
         println!("instructions SKIPPED: {missing}");
-        Figures::of("without valgrind".to_owned(), &run_workloads(&[])?)
+        Figures::of("without valgrind".to_owned(), &run_workloads(&[], arguments.company)?)
     };
     print!("{measured}");
     if arguments.update {
@@ -62,7 +66,7 @@ fn main() -> Result<()> {
 }
 
 /// Runs the workloads in a child process, under the program with this command line if there is one.
-fn run_workloads(wrapper: &[String]) -> Result<Vec<Section>> {
+fn run_workloads(wrapper: &[String], company: usize) -> Result<Vec<Section>> {
     // The server limits concurrent work by the number of processors, so the child gets one.
     let status = std::fs::read_to_string("/proc/self/status")?;
     let processor = status
@@ -71,14 +75,16 @@ fn run_workloads(wrapper: &[String]) -> Result<Vec<Section>> {
         .context("/proc/self/status lists no processor")?;
     let mut child = Command::new("taskset");
     child.args(["--cpu-list", processor]).args(wrapper);
-    let sections = stdout(child.arg(env::current_exe()?).arg("--workloads"))?;
+    let sections = stdout(
+        child.arg(env::current_exe()?).args(["--workloads", &format!("--company={company}")]),
+    )?;
     Ok(serde_json::from_str(&sections)?)
 }
 
 /// Runs the workloads under callgrind; keeps their profiles in the given directory.
-fn measure(profiles: Option<&Path>) -> Result<Figures> {
+fn measure(profiles: Option<&Path>, company: usize) -> Result<Figures> {
     let dir = tempfile::tempdir()?;
-    let mut sections = run_workloads(&callgrind::command_line(dir.path()))?;
+    let mut sections = run_workloads(&callgrind::command_line(dir.path()), company)?;
     for (index, section) in sections.iter_mut().enumerate() {
         let profile = callgrind::profile(dir.path(), index)?;
         let instructions = callgrind::instructions(&profile)?;

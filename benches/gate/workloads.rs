@@ -1,6 +1,7 @@
 //! Workloads of the gate. Each runs the server's code through its public interface, and checks the
 //! result after the measured section.
 
+mod company;
 mod log;
 mod netmaps;
 mod noise;
@@ -12,6 +13,7 @@ mod streams;
 mod tailnet;
 
 use anyhow::{Context, Result};
+use hydrascale_company::Company;
 
 use self::tailnet::{Policy, Tailnet};
 use crate::meter::Section;
@@ -34,7 +36,7 @@ pub(crate) fn exponent_max(workload: &str) -> f64 {
 }
 
 /// Runs all workloads.
-pub(crate) fn run() -> Result<Vec<Section>> {
+pub(crate) fn run(company: Company) -> Result<Vec<Section>> {
     let mut sections = vec![runtime::run(noise::seal()).context("noise")?];
     for nodes in SIZES {
         let measured = runtime::run(async move {
@@ -49,6 +51,7 @@ pub(crate) fn run() -> Result<Vec<Section>> {
             sections.extend(measured.with_context(name)?);
         }
     }
+    sections.extend(runtime::run_in_turns(company::run(company)).context("company")?);
     // Last, so that no other section counts the end of its threads.
     sections.push(runtime::run(relay::forward()).context("relay")?);
     Ok(sections)

@@ -4,16 +4,16 @@
 use std::net::SocketAddr;
 
 use anyhow::{Context, Result};
+use hydrascale_cluster::SessionStart;
 use hydrascale_maps::map_stream::MapKind;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::Paths;
 use hydrascale_types::tailcfg::{MapResponse, PeerChange};
 use serde_json::json;
 
 use super::streams::{Frames, Streams};
-use super::tailnet::{
-    INCARNATION, LAPTOPS_PER_USER, OTHER_REPLICA, Policy, SERVERS, Tailnet, endpoints, rule,
-};
+use super::tailnet::{LAPTOPS_PER_USER, Policy, SERVERS, Tailnet, endpoints, open_elsewhere, rule};
 use crate::figures::Metric;
 use crate::meter::Section;
 
@@ -56,12 +56,7 @@ impl Replica {
     /// Opens a stream for every node.
     async fn start(tailnet: Tailnet) -> Result<Self> {
         let n = tailnet.nodes.len();
-        let mut streams = Streams::new(&tailnet.cluster);
-        for (number, id) in tailnet.nodes.iter().enumerate() {
-            streams.request(number, *id, MapKind::Stream);
-        }
-        let mut frames = streams.receive(n).await?;
-        streams.settle(&mut frames).await;
+        let streams = Streams::of_all(&tailnet).await?;
         Ok(Self { tailnet, streams, n })
     }
 
@@ -123,10 +118,14 @@ impl Replica {
             endpoints: Some(addresses.collect::<Result<Vec<SocketAddr>, _>>()?),
             ..PeerChange::default()
         };
-        let update =
-            pb::UpdateNode { node_id: node_id.0, endpoints: Some(endpoints), ..Default::default() };
+        let paths = Paths::parse(Some(&endpoints), 0, &[]).context("invalid endpoints")?;
+        let state = self.tailnet.cluster.state();
+        let node = state.node(node_id).context("the server does not exist")?;
+        let session = SessionStart { number: 1, index: self.tailnet.cluster.applied_index() };
         let report = async |replica: &mut Self| {
-            replica.tailnet.cluster.update_node(update);
+            let reports = replica.tailnet.cluster.paths();
+            reports.report(node, session, paths);
+            reports.flush();
             Ok(())
         };
         let (section, frames) = self.measure("endpoint", peers.len(), report).await?;
@@ -155,14 +154,8 @@ impl Replica {
     async fn online(&mut self) -> Result<Section> {
         let node_id = self.tailnet.nodes[self.n];
         let peers = self.tailnet.peers_of(self.n);
-        let open = Op::OpenMapStream(pb::OpenMapStream {
-            node_id: node_id.0,
-            replica_id: OTHER_REPLICA.0,
-            incarnation: INCARNATION,
-            known: None,
-            process: 0,
-        });
-        let (section, frames) = self.command("online", peers.len(), open).await?;
+        let (section, frames) =
+            self.command("online", peers.len(), open_elsewhere(node_id)).await?;
         let patch = PeerChange { node_id, online: Some(true), ..PeerChange::default() };
         frames.check(&peers, |messages| is_only(messages, &patch))?;
         Ok(section)

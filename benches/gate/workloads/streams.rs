@@ -1,6 +1,6 @@
 //! Map streams whose frames are collected in memory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, Interval, interval_at, sleep, timeout};
 
 use super::log::NOW;
-use super::tailnet::CAPVER;
+use super::tailnet::{CAPVER, Tailnet};
 
 /// Maximum number of frames that wait for [`Streams::receive`]; more than there are streams.
 const FRAMES_MAX: usize = 4096;
@@ -32,6 +32,11 @@ impl Frames {
     /// Returns the size of all frames, in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.0.iter().map(|(_, frame)| frame.len()).sum()
+    }
+
+    /// Returns the numbers of the nodes that have received a frame.
+    pub(super) fn receivers(&self) -> BTreeSet<usize> {
+        self.0.iter().map(|(number, _)| *number).collect()
     }
 
     /// Checks that exactly these nodes have received one frame each, for whose messages `is_right`
@@ -94,8 +99,18 @@ pub(super) struct Streams {
 }
 
 impl Streams {
-    /// Starts the map streams of a replica.
-    pub(super) fn new(cluster: &Cluster) -> Self {
+    /// Opens a stream for every node, and waits for the full maps.
+    pub(super) async fn of_all(tailnet: &Tailnet) -> Result<Self> {
+        let mut streams = Self::new(&tailnet.cluster);
+        for (number, id) in tailnet.nodes.iter().enumerate() {
+            streams.request(number, *id, MapKind::Stream);
+        }
+        let mut frames = streams.receive(tailnet.nodes.len()).await?;
+        streams.settle(&mut frames).await;
+        Ok(streams)
+    }
+
+    fn new(cluster: &Cluster) -> Self {
         let (sender, receiver) = mpsc::channel(FRAMES_MAX);
         Self {
             cluster: cluster.clone(),

@@ -19,9 +19,9 @@ pub(super) const LAPTOPS_PER_USER: usize = 4;
 /// Replica that runs the workloads.
 const THIS_REPLICA: ReplicaId = ReplicaId(1);
 /// Replica that exists only in the state.
-pub(super) const OTHER_REPLICA: ReplicaId = ReplicaId(2);
+const OTHER_REPLICA: ReplicaId = ReplicaId(2);
 /// Incarnation of both replicas.
-pub(super) const INCARNATION: u64 = 1;
+const INCARNATION: u64 = 1;
 /// Capability version of all nodes.
 pub(super) const CAPVER: u16 = 130;
 
@@ -114,7 +114,9 @@ impl Tailnet {
             secret_hash: key("auth", owner),
         };
         if number == 0 || user_of(number) != user_of(number - 1) {
-            self.create_auth_key(user_of(number), proof.clone()).await?;
+            let user = user_of(number).map(|user| format!("user{user}"));
+            let tags = Vec::from_iter(user.is_none().then(|| "tag:server".to_owned()));
+            self.create_auth_key(user, tags, proof.clone()).await?;
         }
         let hostinfo = json!({"Hostname": format!("node{number}"), "OS": "linux",
             "OSVersion": "6.12.0", "IPNVersion": "1.90.0", "GoArch": "amd64"});
@@ -128,24 +130,24 @@ impl Tailnet {
         }))
     }
 
-    /// Creates a reusable auth key for a new user, or for the servers.
-    async fn create_auth_key(&self, user: Option<usize>, proof: pb::PreAuthKeyProof) -> Result<()> {
+    /// Creates a reusable auth key for a new user, or with tags.
+    pub(super) async fn create_auth_key(
+        &self,
+        user: Option<String>,
+        tags: Vec<String>,
+        proof: pb::PreAuthKeyProof,
+    ) -> Result<()> {
         let mut auth_key = pb::CreatePreAuthKey {
             prefix: proof.prefix,
             secret_hash: proof.secret_hash,
+            tags,
             reusable: true,
             expires_at_ms: Some(i64::MAX),
             ..Default::default()
         };
-        match user {
-            Some(user) => {
-                let create = Op::CreateUser(pb::CreateUser {
-                    name: format!("user{user}"),
-                    ..Default::default()
-                });
-                auth_key.user_id = Some(self.cluster.propose(create).await?.id);
-            }
-            None => auth_key.tags.push("tag:server".to_owned()),
+        if let Some(name) = user {
+            let create = Op::CreateUser(pb::CreateUser { name, ..Default::default() });
+            auth_key.user_id = Some(self.cluster.propose(create).await?.id);
         }
         self.cluster.propose(Op::CreatePreAuthKey(auth_key)).await?;
         Ok(())
@@ -175,7 +177,7 @@ fn user_of(number: usize) -> Option<usize> {
 }
 
 /// Returns a key that is the same in every run and, like a real one, cannot be compressed.
-fn key(purpose: &str, number: usize) -> Bytes {
+pub(super) fn key(purpose: &str, number: usize) -> Bytes {
     Bytes::copy_from_slice(&blake3::derive_key(purpose, &(number as u64).to_le_bytes()))
 }
 
@@ -187,7 +189,19 @@ pub(super) fn endpoints(address: &str) -> pb::Endpoints {
     }
 }
 
-fn first_report(number: usize, id: NodeId) -> Op {
+/// Returns the command that opens a node's stream on the other replica.
+pub(super) fn open_elsewhere(id: NodeId) -> Op {
+    Op::OpenMapStream(pb::OpenMapStream {
+        node_id: id.0,
+        replica_id: OTHER_REPLICA.0,
+        incarnation: INCARNATION,
+        known: None,
+        process: 0,
+    })
+}
+
+/// Returns the command with a node's first endpoints.
+pub(super) fn first_report(number: usize, id: NodeId) -> Op {
     Op::UpdateNode(pb::UpdateNode {
         node_id: id.0,
         disco_key: key("disco", number),
