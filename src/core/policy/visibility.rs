@@ -28,6 +28,8 @@ pub(super) struct Class {
     links: NodeSet,
     /// Subset of [`Self::links`] whose routes the nodes may use.
     route_terms: NodeSet,
+    /// True if the nodes are routers of a grant with `via`.
+    is_via_router: bool,
     /// All peers; can include the viewer itself.
     pub(super) peers: NodeSet,
     /// Routes that the nodes may use, by number.
@@ -139,16 +141,18 @@ impl Classes {
         for resolved in resolved_terms(&route_terms, input.terms) {
             routes.add(&resolved.routes);
         }
+        let mut is_via_router = false;
         let via_links = input.plan.via_links.iter().zip(&*self.routers);
         for (number, (link, routers)) in via_links.enumerate() {
             let is_router = signature.contains(input.plan.terms.len() + number);
             let only = (!is_router).then_some(routers);
             add_via_peers(link, &signature, only, input, &mut peers);
             if is_router {
+                is_via_router = true;
                 add_via_routes(link, &signature, input, &mut routes);
             }
         }
-        Class { signature, links, route_terms, peers, routes }
+        Class { signature, links, route_terms, is_via_router, peers, routes }
     }
 
     /// Returns the number of the class of a node.

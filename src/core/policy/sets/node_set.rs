@@ -101,6 +101,14 @@ impl NodeSet {
         Self::of_words(pairs.map(|(word, other)| word & !other).collect())
     }
 
+    /// Adds the numbers that are in exactly one of two other sets.
+    pub(crate) fn add_difference(&mut self, one: &Self, other: &Self) {
+        if one != other {
+            self.add(&one.without(other));
+            self.add(&other.without(one));
+        }
+    }
+
     /// Returns the numbers in ascending order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = usize> + '_ {
         self.0.iter().enumerate().flat_map(|(number, word)| {

@@ -1,7 +1,8 @@
 //! Update of the classes to other rules or other nodes.
 //!
 //! A node has *moved* if it is in other signature terms than before. Only such nodes get another class.
-//! A class with the same links as before keeps its peers, apart from the moved nodes.
+//! A class with the same links as before keeps its peers, apart from the moved nodes. The routers of
+//! grants with `via` always count as moved: these grants link no other nodes with each other.
 
 use std::sync::Arc;
 
@@ -21,8 +22,6 @@ const CLASSES_SPARE: usize = 64;
 struct Step<'a> {
     input: ClassInput<'a>,
     is_same_plan: bool,
-    /// True if either plan has `via`, whose links are not among those of a class.
-    has_via: bool,
     /// For each earlier term its later number, if it is a signature term in both plans.
     kept: Vec<Option<TermNo>>,
     /// Later numbers of the kept terms to which other routes lead.
@@ -35,7 +34,6 @@ impl<'a> Step<'a> {
         let mut step = Self {
             input,
             is_same_plan: std::ptr::eq(earlier.plan, input.plan),
-            has_via: !earlier.plan.via_links.is_empty() || !input.plan.via_links.is_empty(),
             kept: vec![None; earlier.plan.terms.len()],
             rerouted: NodeSet::default(),
             moved: earlier.table.changed_indexes(input.table),
@@ -52,8 +50,7 @@ impl<'a> Step<'a> {
             if old.map(Arc::as_ptr) != new.map(Arc::as_ptr) {
                 let old_nodes = earlier.terms.concerned_nodes(&[term]);
                 let new_nodes = input.terms.concerned_nodes(kept.as_slice());
-                step.moved.add(&old_nodes.without(&new_nodes));
-                step.moved.add(&new_nodes.without(&old_nodes));
+                step.moved.add_difference(&old_nodes, &new_nodes);
             }
             if let Some(later) = *kept {
                 added.remove(later);
@@ -74,6 +71,14 @@ impl<'a> Step<'a> {
     }
 }
 
+/// A node that may be in other terms than before.
+struct MovedNode {
+    index: usize,
+    signature: NodeSet,
+    /// Terms whose nodes see this node because it is a router of a grant with `via`.
+    via_viewers: NodeSet,
+}
+
 impl Classes {
     /// Returns the classes for a later input with equal node indexes; `None` if it is cheaper to
     /// compute all again.
@@ -91,12 +96,11 @@ impl Classes {
         if step.moved.len() > MOVED_MIN.max(input.table.size() / NODES_PER_MOVED) {
             return None;
         }
-        let moved =
-            Vec::from_iter(step.moved.iter().map(|index| (index, next.signature(index, input))));
+        let moved = Vec::from_iter(step.moved.iter().map(|index| next.moved_node(index, input)));
         let classes = self.classes.iter();
         next.classes = classes.map(|class| next.updated(class.as_ref()?, &step, &moved)).collect();
         next.class_of.resize(input.table.size(), NONE);
-        for (index, signature) in moved {
+        for MovedNode { index, signature, .. } in moved {
             let class = match input.table.node(index) {
                 Some(_) => next.class_with(signature, input),
                 None => NONE,
@@ -104,6 +108,18 @@ impl Classes {
             *next.class_of.get_mut(index)? = class;
         }
         (next.classes.len() <= next.full_count * 2 + CLASSES_SPARE).then_some(next)
+    }
+
+    fn moved_node(&self, index: usize, input: ClassInput<'_>) -> MovedNode {
+        let signature = self.signature(index, input);
+        let links = input.plan.via_links.iter().zip(&*self.routers);
+        let viewers = links
+            .filter(|(_, routers)| routers.contains(index))
+            .flat_map(|(link, _)| [(&link.from, &link.to), (&link.to, &link.from)])
+            .filter(|(own, _)| own.iter().any(|term| signature.contains(*term)))
+            .flat_map(|(_, others)| others);
+        let via_viewers = NodeSet::of(viewers.copied());
+        MovedNode { index, signature, via_viewers }
     }
 
     /// Returns the signature of the node at an index.
@@ -124,15 +140,18 @@ impl Classes {
         &self,
         class: &Arc<Class>,
         step: &Step<'_>,
-        moved: &[(usize, NodeSet)],
+        moved: &[MovedNode],
     ) -> Option<Arc<Class>> {
+        if class.is_via_router {
+            return None;
+        }
         let mut class = Arc::clone(class);
-        if !step.is_same_plan || step.has_via {
+        if !step.is_same_plan {
             let signature = step.renumbered(&class.signature)?;
             let (links, route_terms) = links(&signature, step.input.plan);
             let has_same_links = step.renumbered(&class.links).as_ref() == Some(&links)
                 && step.renumbered(&class.route_terms).as_ref() == Some(&route_terms);
-            if !has_same_links || step.has_via {
+            if !has_same_links {
                 return Some(Arc::new(self.compute(signature, step.input)));
             }
             if (&signature, &links, &route_terms)
@@ -145,8 +164,8 @@ impl Classes {
         if class.route_terms.intersects(&step.rerouted) {
             return Some(Arc::new(self.compute(class.signature.clone(), step.input)));
         }
-        for (index, signature) in moved {
-            let sees = class.links.intersects(signature);
+        for MovedNode { index, signature, via_viewers } in moved {
+            let sees = class.links.intersects(signature) || class.signature.intersects(via_viewers);
             if class.peers.contains(*index) != sees {
                 Arc::make_mut(&mut class).peers.set(*index, sees);
             }
