@@ -5,6 +5,7 @@
 //! the two policy engines.
 
 mod audience;
+mod candidates;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -33,7 +33,7 @@ impl VisiblePeersDiff {
     ) -> Self {
         let (old, new) = (&before.engine, &after.engine);
         let PeerChange { added, removed } = PeerChange::of(old, new, viewer);
-        let routes = difference.may_change_routes(old, new, viewer);
+        let routes = difference.may_change_routes(new, viewer);
         let routers = old.nodes_with_routes().chain(new.nodes_with_routes()).filter(|_| routes);
         let others = difference.changed_for_peers().iter().copied();
         let known =

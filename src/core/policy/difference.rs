@@ -3,19 +3,23 @@
 //! From one state to the next the results stay the same for nearly all nodes, and it must cost less
 //! to find that out than to compute the results. The comparison is therefore conservative: a node
 //! that is not reported has equal results; a node that is reported can have equal results, too.
+//! `cohorts` makes it cheap to find out which of the reported nodes have other results.
 
 mod affected;
 mod audience;
+mod cohorts;
 mod comparison;
 mod edit;
 mod filters;
+mod routes;
+mod services;
 
 use std::collections::BTreeSet;
 
 use hydrascale_types::NodeId;
 
 use self::affected::AffectedNodes;
-use self::comparison::{EngineComparison, have_equal_indexes, have_same_routes};
+use self::comparison::{EngineComparison, have_equal_indexes};
 use super::attributes::disables_hybrid_handshakes;
 use super::engine::Engine;
 use crate::sets::node_set::NodeSet;
@@ -30,7 +34,12 @@ pub struct Difference {
     attributes: AffectedNodes,
     /// Nodes whose attributes or IPv4 address change for all their peers.
     changed_for_peers: BTreeSet<NodeId>,
-    audience: Option<BTreeSet<NodeId>>,
+    /// Viewers that may get other routes of their peers.
+    routes: AffectedNodes,
+    /// Nodes that may see other nodes of their owner.
+    self_peers: AffectedNodes,
+    /// Nodes that differ; `None` if the engines number their nodes differently.
+    changed_nodes: Option<NodeSet>,
 }
 
 /// Peers that become visible or stop being visible.
@@ -53,26 +62,22 @@ impl Difference {
                 ssh_policies: AffectedNodes::All,
                 attributes: AffectedNodes::All,
                 changed_for_peers: changed_for_peers(before, after, &AffectedNodes::All),
-                audience: None,
+                routes: AffectedNodes::All,
+                self_peers: AffectedNodes::All,
+                changed_nodes: None,
             };
         };
         let attributes = comparison.attributes();
-        let mut difference = Self {
+        Self {
             filters: comparison.filters(),
             funnel_filters,
             ssh_policies: comparison.ssh_policies(),
             changed_for_peers: changed_for_peers(before, after, &attributes),
             attributes,
-            audience: None,
-        };
-        difference.audience = comparison.audience(&difference);
-        difference
-    }
-
-    /// Returns the nodes for which any result may differ: their peers, the routes and attributes of
-    /// these, or their own results. `None` stands for all nodes.
-    pub const fn audience(&self) -> Option<&BTreeSet<NodeId>> {
-        self.audience.as_ref()
+            routes: AffectedNodes::Indexes(comparison.routes()),
+            self_peers: AffectedNodes::Indexes(comparison.self_peers()),
+            changed_nodes: Some(comparison.changed_nodes),
+        }
     }
 
     /// Returns true if the packet filter of a node may differ.
@@ -92,24 +97,8 @@ impl Difference {
 
     /// Returns true if a viewer may get other routes of peers that it also saw before, while the
     /// primaries of all routes are the same.
-    pub fn may_change_routes(&self, before: &Engine, after: &Engine, viewer: NodeId) -> bool {
-        let indexes = before.table.index(viewer).zip(after.table.index(viewer));
-        let Some((old, new)) = indexes else {
-            return true;
-        };
-        let has_via = before.plan.has_via || after.plan.has_via;
-        let subnets = |engine: &Engine, index| {
-            let node = engine.table.node(index);
-            node.map(|node| node.subnets.clone())
-        };
-        let routes = |engine: &Engine, index| {
-            let class = engine.classes.class(index);
-            class.map(|class| class.routes.clone())
-        };
-        has_via
-            || !have_same_routes(before, after)
-            || subnets(before, old) != subnets(after, new)
-            || routes(before, old) != routes(after, new)
+    pub fn may_change_routes(&self, after: &Engine, viewer: NodeId) -> bool {
+        self.routes.contains(after, viewer)
     }
 
     /// Returns the nodes whose attributes or IPv4 address change for all their peers.

@@ -126,6 +126,15 @@ impl Engine {
         self.classes.count()
     }
 
+    /// Returns the number of rules and services that a query about one node may have to test.
+    pub fn rule_count(&self) -> usize {
+        let plan = &self.plan;
+        plan.rules.len()
+            + plan.login_rules.len()
+            + plan.attribute_grants.len()
+            + plan.services.len()
+    }
+
     fn class_input(&self) -> ClassInput<'_> {
         ClassInput { plan: &self.plan, terms: &self.terms, table: &self.table }
     }

@@ -2,7 +2,7 @@
 
 mod follow;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use super::node_table::NodeTable;
@@ -164,6 +164,38 @@ impl Classes {
     pub(super) fn class(&self, index: usize) -> Option<&Arc<Class>> {
         let number = usize::try_from(self.number(index)?).ok()?;
         self.classes.get(number)?.as_ref()
+    }
+
+    /// Returns the nodes whose class here `differs` from their class in `later`, which has equal node
+    /// indexes. Each pair of classes is compared once.
+    pub(super) fn differing(
+        &self,
+        later: &Self,
+        differs: impl Fn(&Class, &Class) -> bool,
+    ) -> NodeSet {
+        let compare = |old: usize, new: usize| match (self.classes.get(old), later.classes.get(new))
+        {
+            (Some(Some(old)), Some(Some(new))) => differs(old, new),
+            _ => false,
+        };
+        // Most nodes keep the number of their class.
+        let kept = Vec::from_iter((0..self.classes.len()).map(|number| compare(number, number)));
+        if !kept.contains(&true) && later.class_of.starts_with(&self.class_of) {
+            return NodeSet::default();
+        }
+        let mut moved = BTreeMap::new();
+        let mut nodes = NodeSet::default();
+        for (index, (old, new)) in self.class_of.iter().zip(&later.class_of).enumerate() {
+            let (old, new) = (*old as usize, *new as usize);
+            let is_different = match old == new {
+                true => kept.get(old) == Some(&true),
+                false => *moved.entry((old, new)).or_insert_with(|| compare(old, new)),
+            };
+            if is_different {
+                nodes.insert(index);
+            }
+        }
+        nodes
     }
 
     /// Returns the number of classes with nodes.

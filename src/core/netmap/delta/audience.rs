@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use hydrascale_state::NodeChange;
 use hydrascale_types::{NodeId, UserId};
 
+use super::candidates::Candidates;
 use super::{Delta, changes_dns_settings};
 
 /// Number of viewers of a node that are always listed.
@@ -37,14 +38,14 @@ impl Audience {
 impl Delta {
     /// Computes the audience. The netmap of every other viewer is equal in both inputs.
     pub fn audience(&self) -> Audience {
-        let Some(mut nodes) = self.audience_of_policy().filter(|_| !self.is_in_all_maps()) else {
+        if self.is_in_all_maps() {
             return Audience::Everyone;
-        };
+        }
         let shown = self.nodes_that_differ_for_peers();
         if shown.iter().any(|id| self.is_seen_by_most(*id)) {
             return Audience::Everyone;
         }
-        nodes.extend(self.after.engine.viewers(&shown));
+        let mut nodes = self.after.engine.viewers(&shown);
         if self.difference.is_some() {
             nodes.extend(self.before.engine.viewers(&shown));
         }
@@ -56,6 +57,11 @@ impl Delta {
         // The parts are sorted already, which the stable sort uses.
         nodes.sort();
         nodes.dedup();
+        let Some(by_policy) = self.audience_of_policy(&nodes) else {
+            return Audience::Everyone;
+        };
+        nodes.extend(by_policy);
+        nodes.sort();
         Audience::Nodes(nodes)
     }
 
@@ -75,12 +81,24 @@ impl Delta {
             || changes_dns_settings(&self.before, &self.after, change)
     }
 
-    /// Returns the nodes for which a result of the policy may differ; `None` for all nodes.
-    fn audience_of_policy(&self) -> Option<Vec<NodeId>> {
-        match &self.difference {
-            Some(difference) => Some(difference.audience()?.iter().copied().collect()),
-            None => Some(Vec::new()),
+    /// Returns the viewers, beside the sorted `known` ones, for which a result of the policy may differ;
+    /// `None` for all nodes.
+    fn audience_of_policy(&self, known: &[NodeId]) -> Option<Vec<NodeId>> {
+        let Some(difference) = &self.difference else {
+            return Some(Vec::new());
+        };
+        let (before, after) = (&self.before.engine, &self.after.engine);
+        let mut viewers = difference.audience(before, after)?;
+        if self.change.policy || !self.change.users.is_empty() {
+            // The filter of a connector lists the viewers that get it as a resolver.
+            let mut connectors = BTreeSet::from_iter(self.after.connectors.nodes());
+            connectors.retain(|id| difference.may_change_filter(after, *id));
+            viewers.extend(after.viewers(&connectors));
+            viewers.sort();
+            viewers.dedup();
         }
+        viewers.retain(|id| known.binary_search(id).is_err());
+        Some(Candidates::new(self, difference).select(viewers, known.len()))
     }
 
     /// Returns the nodes of which peers may get other fields, another owner's profile, other regional
@@ -93,8 +111,11 @@ impl Delta {
             .filter(|(id, node_change)| is_shown(node_change, after.state.is_online(**id)));
         let mut nodes = BTreeSet::from_iter(changed.map(|(id, _)| *id));
         nodes.extend(self.nodes_of(&change.users));
-        if change.policy || before.connectors != after.connectors {
+        if before.connectors != after.connectors {
             nodes.extend(before.connectors.nodes().chain(after.connectors.nodes()));
+        }
+        if let Some(difference) = &self.difference {
+            nodes.extend(difference.changed_for_peers());
         }
         if !before.has_same_regional_routes(after) {
             nodes.extend(before.regional().routers().chain(after.regional().routers()));

@@ -1,5 +1,6 @@
 //! Two engines and the differences between them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hydrascale_state::User;
@@ -10,31 +11,53 @@ use crate::attributes::AttributeGrant;
 use crate::engine::Engine;
 use crate::login::LoginRule;
 use crate::plan::term::TermNo;
-use crate::plan::{Plan, Rule, SourceFormat, SourceNo};
+use crate::plan::{Rule, Source, SourceFormat, SourceNo};
 use crate::sets::node_set::NodeSet;
 
 /// Two engines with equal node indexes, and the differences between them.
 pub(super) struct EngineComparison<'a> {
     pub(super) before: &'a Engine,
     pub(super) after: &'a Engine,
-    /// Nodes that differ.
+    /// Nodes that differ in more than their device, which has an effect only through terms.
     pub(super) changed_nodes: NodeSet,
     /// True if all nodes have the same routes.
     pub(super) has_same_routes: bool,
     /// For each term of the earlier plan its number in the later plan; `earlier` is the reverse.
     later: Vec<Option<TermNo>>,
     earlier: Vec<Option<TermNo>>,
+    /// Terms of the earlier plan that have the same nodes and addresses in both engines.
+    same_terms: NodeSet,
 }
 
 impl<'a> EngineComparison<'a> {
     pub(super) fn of(before: &'a Engine, after: &'a Engine) -> Option<Self> {
-        have_equal_indexes(before, after).then(|| Self {
+        if !have_equal_indexes(before, after) {
+            return None;
+        }
+        let mut changed_nodes = NodeSet::default();
+        let mut readdressed = NodeSet::default();
+        for index in before.table.changed_indexes(&after.table).iter() {
+            let both = before.table.node(index).zip(after.table.node(index));
+            changed_nodes.set(index, both.is_none_or(|(old, new)| !old.equals_but_for_device(new)));
+            readdressed.set(index, both.is_none_or(|(old, new)| old.addresses != new.addresses));
+        }
+        let later = before.plan.numbers_in(&after.plan);
+        let same_terms = NodeSet::of(later.iter().enumerate().filter_map(|(term, number)| {
+            let (old, new) = (before.terms.resolved(term)?, after.terms.resolved((*number)?)?);
+            let is_same = Arc::ptr_eq(old, new)
+                || old.scope == new.scope
+                    && old.concerned_nodes().eq(new.concerned_nodes())
+                    && !old.matched_nodes().any(|nodes| nodes.intersects(&readdressed));
+            is_same.then_some(term)
+        }));
+        Some(Self {
             before,
             after,
-            changed_nodes: before.table.changed_indexes(&after.table),
+            changed_nodes,
             has_same_routes: have_same_routes(before, after),
-            later: before.plan.numbers_in(&after.plan),
+            later,
             earlier: after.plan.numbers_in(&before.plan),
+            same_terms,
         })
     }
 
@@ -43,24 +66,18 @@ impl<'a> EngineComparison<'a> {
     }
 
     /// Returns the number in the later plan of a term of the earlier one.
-    pub(super) fn later(&self, term: TermNo) -> Option<TermNo> {
+    fn later(&self, term: TermNo) -> Option<TermNo> {
         self.later.get(term).copied().flatten()
     }
 
     /// Returns the number in the earlier plan of a term of the later one.
-    pub(super) fn earlier(&self, term: TermNo) -> Option<TermNo> {
+    fn earlier(&self, term: TermNo) -> Option<TermNo> {
         self.earlier.get(term).copied().flatten()
     }
 
-    /// Returns true if a term of the earlier plan resolves to the same in both engines.
-    pub(super) fn is_same(&self, term: TermNo) -> bool {
-        let later = self.later(term).and_then(|later| self.after.terms.resolved(later));
-        let earlier = self.before.terms.resolved(term);
-        earlier.zip(later).is_some_and(|(one, other)| Arc::ptr_eq(one, other))
-    }
-
+    /// Returns true if these terms of the earlier plan have the same nodes and addresses in both engines.
     pub(super) fn are_same(&self, terms: &[TermNo]) -> bool {
-        terms.iter().all(|term| self.is_same(*term))
+        terms.iter().all(|term| self.same_terms.contains(*term))
     }
 
     /// Returns true if a term matches nothing in one of the engines, and something in the other.
@@ -76,7 +93,10 @@ impl<'a> EngineComparison<'a> {
     pub(super) fn changes_addresses(&self, term: TermNo) -> bool {
         let later = self.later(term).and_then(|later| self.after.terms.resolved(later));
         let both = self.before.terms.resolved(term).zip(later);
-        both.is_none_or(|(one, other)| one.scope.addresses != other.scope.addresses)
+        both.is_none_or(|(one, other)| {
+            one.scope.addresses != other.scope.addresses
+                || one.scope.is_internet != other.scope.is_internet
+        })
     }
 
     /// Returns the nodes that match one of these terms, or have a subnet route to it, in only one
@@ -84,7 +104,7 @@ impl<'a> EngineComparison<'a> {
     /// change from one term to another, or from having a route to a term to matching it.
     pub(super) fn changed_matches(&self, terms: &[TermNo]) -> NodeSet {
         let mut nodes = NodeSet::default();
-        for term in terms.iter().filter(|term| !self.is_same(**term)) {
+        for term in terms.iter().filter(|term| !self.same_terms.contains(**term)) {
             let later = self.later(*term);
             let (old, new) = (&[*term][..], later.as_slice());
             let (before, after) = (&self.before.terms, &self.after.terms);
@@ -92,8 +112,7 @@ impl<'a> EngineComparison<'a> {
                 (before.concerned_nodes(old), after.concerned_nodes(new)),
                 (before.matched_nodes(old), after.matched_nodes(new)),
             ] {
-                nodes.add(&old.without(&new));
-                nodes.add(&new.without(&old));
+                nodes.add_difference(&old, &new);
             }
         }
         nodes
@@ -116,24 +135,21 @@ impl<'a> EngineComparison<'a> {
 
     /// Returns all nodes of the owners of these nodes.
     pub(super) fn owned_with(&self, nodes: &NodeSet) -> NodeSet {
-        let mut all = NodeSet::default();
-        for engine in self.engines() {
-            for owner in engine.table.nodes_at(nodes).filter_map(|node| node.owner) {
-                all.add(&NodeSet::of(engine.table.owned(owner).iter().copied()));
-            }
-        }
-        all
+        owned_with(self.engines(), nodes)
     }
 
-    /// Returns true if filters list routes as sources of this rule of the earlier plan.
-    pub(super) fn lists_routes(&self, rule: &Rule) -> bool {
-        let source = self.before.plan.sources.get(rule.source());
-        source.is_some_and(|source| source.format == SourceFormat::Separate)
+    /// Returns true if filters write a source list of the earlier plan alike in both engines.
+    pub(super) fn writes_same_source(&self, source: SourceNo) -> bool {
+        self.before.plan.sources.get(source).is_some_and(|source| {
+            // If `*` is among the sources, each route is a separate entry.
+            (self.has_same_routes || source.format != SourceFormat::Separate)
+                && (self.are_same(&source.terms) || self.writes_same_wildcard(source))
+        })
     }
 
-    /// Returns true if the sources of a rule of the earlier plan contain `*`, and filters write them
-    /// alike in both engines. Each new node matches `*`, but is not listed.
-    pub(super) fn writes_same_wildcard(&self, rule: &Rule) -> bool {
+    /// Returns true if a source list of the earlier plan contains `*`, and filters write it alike in
+    /// both engines. Each new node matches `*`, but is not listed.
+    fn writes_same_wildcard(&self, source: &Source) -> bool {
         let has_same_texts = |term: &TermNo| {
             let later = self.later(*term).and_then(|later| self.after.terms.resolved(later));
             let both = self.before.terms.resolved(*term).zip(later);
@@ -142,10 +158,7 @@ impl<'a> EngineComparison<'a> {
                     old.texts(&self.before.table) == new.texts(&self.after.table)
                 })
         };
-        let source = self.before.plan.sources.get(rule.source());
-        source.is_some_and(|source| {
-            source.format != SourceFormat::Union && source.terms.iter().all(has_same_texts)
-        })
+        source.format != SourceFormat::Union && source.terms.iter().all(has_same_texts)
     }
 
     pub(super) fn has_same_plan(&self) -> bool {
@@ -157,18 +170,19 @@ impl<'a> EngineComparison<'a> {
         if self.has_same_plan() {
             return true;
         }
-        let source = |plan: &Plan, source: SourceNo| plan.sources.get(source).cloned();
-        let old_source = source(&self.before.plan, old.source());
-        let new_source = source(&self.after.plan, new.source());
-        let Some((old_source, mut new_source)) = old_source.zip(new_source) else {
-            return false;
-        };
-        let mut new = new.clone();
-        *new.source_mut() = old.source();
-        let earlier = |term: &mut TermNo| self.renumber(term);
-        new_source.terms.iter_mut().for_each(earlier);
-        new.terms_mut().for_each(earlier);
-        old_source == new_source && *old == new
+        let mut renumbered = new.clone();
+        *renumbered.source_mut() = old.source();
+        renumbered.terms_mut().for_each(|term| self.renumber(term));
+        self.is_same_list(old.source(), new.source()) && *old == renumbered
+    }
+
+    /// Returns true if a source list of the earlier plan and one of the later plan have the same terms.
+    pub(super) fn is_same_list(&self, old: SourceNo, new: SourceNo) -> bool {
+        let both = self.before.plan.sources.get(old).zip(self.after.plan.sources.get(new));
+        both.is_some_and(|(old, new)| {
+            let later = old.terms.iter().map(|term| self.later(*term));
+            old.format == new.format && later.eq(new.terms.iter().copied().map(Some))
+        })
     }
 
     /// Gives a term of the later plan its number in the earlier one, or a number that no term has.
@@ -225,15 +239,12 @@ impl<'a> EngineComparison<'a> {
             return;
         }
         affected.add(&self.matched_nodes(&rule.dst));
-        if rule.has_localparts() {
-            affected.add(&self.matched_nodes(&rule.src));
-        }
-        if rule.is_self {
-            // A changed recorder concerns all destinations of the rule: the nodes of the sources'
-            // owners.
+        if rule.is_self || rule.has_localparts() {
+            // Such a rule also gives a node the sources of its own owner, and all recorders.
             if !has_same_recorders {
                 changed_nodes.add(&self.matched_nodes(&rule.src));
             }
+            affected.add(&changed_nodes);
             affected.add(&self.owned_with(&changed_nodes));
         }
     }
@@ -259,9 +270,7 @@ impl<'a> EngineComparison<'a> {
         };
         let edit = Edit::of(old, new, are_alike);
         let has_same_ingresses = self.before.table.ingress_tags == self.after.table.ingress_tags;
-        let has_same_services =
-            self.has_same_plan() || self.before.services().eq(self.after.services());
-        if !has_same_ingresses || !has_same_admins || !has_same_services {
+        if !has_same_ingresses || !has_same_admins {
             return AffectedNodes::All;
         }
         let mut affected = self.changed_nodes.clone();
@@ -277,19 +286,24 @@ impl<'a> EngineComparison<'a> {
         for (grant, _) in edit.kept {
             affected.add(&self.changed_matches(grant.targets.as_deref().unwrap_or_default()));
         }
-        let plan = &self.before.plan;
-        if !plan.services.is_empty() {
-            affected.add(&self.relinked_nodes());
-        }
-        let sources = plan.services.iter().filter_map(|service| plan.links.get(service.term));
-        let sources = NodeSet::of(sources.flatten().copied());
-        affected.add(&self.changed_matches(&Vec::from_iter(sources.iter())));
+        affected.add(&self.service_attributes());
         AffectedNodes::Indexes(affected)
     }
 }
 
+/// Returns all nodes that the owners of these nodes have in either engine.
+pub(super) fn owned_with(engines: [&Engine; 2], nodes: &NodeSet) -> NodeSet {
+    let mut owners = BTreeSet::new();
+    for engine in engines {
+        owners.extend(engine.table.nodes_at(nodes).filter_map(|node| node.owner));
+    }
+    let owned =
+        owners.into_iter().flat_map(|owner| engines.map(|engine| engine.table.owned(owner)));
+    NodeSet::of(owned.flatten().copied())
+}
+
 /// Returns true if the nodes have the same routes in both engines.
-pub(super) fn have_same_routes(one: &Engine, other: &Engine) -> bool {
+fn have_same_routes(one: &Engine, other: &Engine) -> bool {
     let (one, other) = (&one.table.approved_routes, &other.table.approved_routes);
     Arc::ptr_eq(one, other) || one == other
 }

@@ -6,6 +6,7 @@ use super::affected::AffectedNodes;
 use super::comparison::EngineComparison;
 use super::edit::Edit;
 use crate::engine::Engine;
+use crate::plan::term::TermNo;
 use crate::plan::{Rule, SourceNo};
 use crate::recorders::tags_of_capabilities;
 use crate::sets::node_set::NodeSet;
@@ -21,9 +22,6 @@ impl EngineComparison<'_> {
         let edit = Edit::of(old, new, |old, new| self.is_alike(old, new));
         for (engine, rules) in self.engines().into_iter().zip(edit.changed) {
             for rule in rules {
-                if is_self_rule(rule) {
-                    return AffectedNodes::All;
-                }
                 affected.add_rule(engine, rule);
             }
         }
@@ -38,34 +36,32 @@ impl EngineComparison<'_> {
 struct FilterComparison<'a> {
     comparison: &'a EngineComparison<'a>,
     nodes: NodeSet,
+    /// Sources of rules with `autogroup:self` that affect all nodes of their owners.
+    self_sources: NodeSet,
     /// Sources and protocols of rules that may now be merged at another position: before, after.
     merged: [BTreeSet<(SourceNo, Option<u8>)>; 2],
 }
 
 impl<'a> FilterComparison<'a> {
-    /// Starts with the changed nodes, all nodes with routes and all hosts of services. The latter
-    /// have rules for other addresses than their own, are few, and are always reported.
+    /// Starts with the nodes whose filters may differ under the same rules and terms.
     fn new(comparison: &'a EngineComparison<'a>) -> Self {
         let mut nodes = comparison.changed_nodes.clone();
+        nodes.add(&comparison.service_filters());
         for engine in comparison.engines() {
-            nodes.add(&engine.table.approved_routes.nodes_with_routes);
-            for service in &engine.plan.services {
-                nodes.add(&engine.terms.concerned_nodes(&[service.term]));
-            }
             nodes.add(&users_of_changed_recorders(engine, &comparison.changed_nodes));
         }
         if comparison.engines().iter().any(|engine| !engine.plan.self_sources.is_empty()) {
             nodes.add(&comparison.owned_with(&comparison.changed_nodes));
         }
-        Self { comparison, nodes, merged: Default::default() }
+        Self { comparison, nodes, self_sources: NodeSet::default(), merged: Default::default() }
     }
 
     /// Adds the nodes of a rule that only one of the engines has, or has with these sources.
     fn add_rule(&mut self, engine: &Engine, rule: &Rule) {
-        self.nodes.add(&engine.terms.concerned_nodes(&rule.terms()));
-        if rule.has_any_target() {
-            self.nodes.add(&engine.table.all());
+        if is_self_rule(rule) {
+            self.self_sources.add(&engine.terms.matched_nodes(source_terms(engine, rule.source())));
         }
+        self.nodes.add(&destinations(engine, rule));
         if let Rule::Ports { connections, .. } = rule {
             let key = (engine.sources.same(rule.source()), connections.protocol);
             let is_after = std::ptr::eq(engine, self.comparison.after);
@@ -78,24 +74,13 @@ impl<'a> FilterComparison<'a> {
     /// resolve differently.
     fn compare_terms(&mut self, rule: &Rule, later: &Rule) {
         let comparison = self.comparison;
-        let plan = &comparison.before.plan;
-        let source = plan
-            .sources
-            .get(rule.source())
-            .map(|source| source.terms.as_slice())
-            .unwrap_or_default();
-        let terms = rule.terms();
-        // If `*` is among the sources, each route is a separate entry.
-        let shows_same = comparison.has_same_routes || !comparison.lists_routes(rule);
-        let is_same = comparison.are_same(source) && shows_same;
         if is_self_rule(rule) {
-            if !is_same {
-                let nodes = comparison.changed_matches(source);
-                self.nodes.add(&comparison.owned_with(&nodes));
-            }
+            let sources = source_terms(comparison.before, rule.source());
+            self.self_sources.add(&comparison.changed_matches(sources));
             return;
         }
-        let is_same = is_same || (shows_same && comparison.writes_same_wildcard(rule));
+        let terms = rule.terms();
+        let is_same = comparison.writes_same_source(rule.source());
         if is_same && comparison.are_same(&terms) {
             return;
         }
@@ -110,15 +95,13 @@ impl<'a> FilterComparison<'a> {
     }
 
     fn finish(mut self) -> AffectedNodes {
+        self.nodes.add(&self.comparison.owned_with(&self.self_sources));
         for (engine, merged) in self.comparison.engines().into_iter().zip(&self.merged) {
             for rule in engine.plan.rules.iter().filter(|_| !merged.is_empty()) {
-                if let Rule::Ports { connections, .. } = rule {
+                if let Rule::Ports { connections, .. } | Rule::Via { connections, .. } = rule {
                     let key = (engine.sources.same(rule.source()), connections.protocol);
                     if merged.contains(&key) {
-                        self.nodes.add(&engine.terms.concerned_nodes(&rule.terms()));
-                        if rule.has_any_target() {
-                            self.nodes.add(&engine.table.all());
-                        }
+                        self.nodes.add(&destinations(engine, rule));
                     }
                 }
             }
@@ -128,6 +111,23 @@ impl<'a> FilterComparison<'a> {
         }
         AffectedNodes::Indexes(self.nodes)
     }
+}
+
+fn source_terms(engine: &Engine, source: SourceNo) -> &[TermNo] {
+    engine.plan.sources.get(source).map_or(&[], |source| source.terms.as_slice())
+}
+
+/// Returns the nodes whose filters can contain a rule, apart from `autogroup:self`.
+fn destinations(engine: &Engine, rule: &Rule) -> NodeSet {
+    if rule.has_any_target() {
+        return engine.table.all();
+    }
+    let terms = rule.terms();
+    let mut nodes = engine.terms.concerned_nodes(&terms);
+    if engine.terms.each(&terms).any(|term| !term.scope.addresses.is_empty()) {
+        nodes.add(&engine.table.approved_routes.exit_nodes);
+    }
+    nodes
 }
 
 /// Returns the nodes whose capabilities may list one of the changed nodes as a recorder.
@@ -154,9 +154,7 @@ fn users_of_changed_recorders(engine: &Engine, changed_nodes: &NodeSet) -> NodeS
 /// merged at the position of rules with the same sources, even if those do not concern the nodes.
 /// These are the nodes of the sources' owner, if all sources have the same one.
 fn self_rule_nodes(engine: &Engine, source: SourceNo) -> NodeSet {
-    let source = engine.plan.sources.get(source);
-    let terms = source.map(|source| source.terms.as_slice());
-    let matched = engine.terms.matched_nodes(terms.unwrap_or_default());
+    let matched = engine.terms.matched_nodes(source_terms(engine, source));
     let mut owners = engine.table.nodes_at(&matched).map(|node| node.owner);
     let owner = owners.next().flatten();
     let owned = owner

@@ -65,6 +65,11 @@ impl PolicyNode {
         }
     }
 
+    /// Returns true if the nodes differ at most in their posture attributes from Hostinfo.
+    pub(crate) fn equals_but_for_device(&self, other: &Self) -> bool {
+        *self == Self { device: self.device.clone(), ..other.clone() }
+    }
+
     pub(crate) fn is_tagged(&self) -> bool {
         !self.tags.is_empty()
     }

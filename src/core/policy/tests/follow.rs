@@ -13,7 +13,7 @@ use self::policies::POLICIES;
 use self::tailnet::{ROUTES, step};
 pub(crate) use self::tailnet::{RandomTailnet, Step};
 use hydrascale_state::{Change, Node, State};
-use hydrascale_types::NodeId;
+use hydrascale_types::{Meter, NodeId};
 
 use crate::login::policy_key;
 use crate::{Difference, Engine, PeerChange};
@@ -99,6 +99,7 @@ fn check_logins(engine: &Engine, state: &State) {
 /// changes are complete.
 fn check_difference(before: &Engine, after: &Engine, state: &State) {
     check_audience(before, after, state);
+    check_cohorts(before, after, state);
     let difference = Difference::of(before, after);
     for node in state.nodes() {
         let id = node.id;
@@ -111,10 +112,12 @@ fn check_difference(before: &Engine, after: &Engine, state: &State) {
         let is_changed = before.peer_attributes(id) != after.peer_attributes(id)
             || before.hides_ipv4(id) != after.hides_ipv4(id);
         assert_eq!(is_changed, difference.changed_for_peers().contains(&id));
-        if !difference.may_change_routes(before, after, id) {
+        if !difference.may_change_routes(after, id) {
             for peer in state.nodes().map(|peer| peer.id) {
                 let routes = |engine: &Engine| engine.routes(id, peer, &routes_of(state, peer));
-                assert!(!before.sees(id, peer) || routes(before) == routes(after));
+                if before.sees(id, peer) && after.sees(id, peer) {
+                    assert_eq!(routes(before), routes(after), "routes of {peer:?} for {id:?}");
+                }
             }
         }
         let old: BTreeSet<NodeId> = before.class_peers(id).collect();
@@ -129,6 +132,7 @@ fn check_difference(before: &Engine, after: &Engine, state: &State) {
 /// complete.
 fn check_audience(before: &Engine, after: &Engine, state: &State) {
     let difference = Difference::of(before, after);
+    let audience = difference.audience(before, after);
     let results = |engine: &Engine, id| {
         let peers = engine.peers(id).map(|peer| {
             let primary = state.node(peer).map(|node| state.carried_subnets(node));
@@ -140,13 +144,41 @@ fn check_audience(before: &Engine, after: &Engine, state: &State) {
         (Vec::from_iter(peers), filter(engine, id), own)
     };
     for id in state.nodes().map(|node| node.id) {
-        if difference.audience().is_some_and(|audience| !audience.contains(&id)) {
+        if audience.as_ref().is_some_and(|audience| !audience.contains(&id)) {
             assert_eq!(results(before, id), results(after, id), "results of {id:?}");
         }
         for peer in after.peers(id) {
             let viewers = after.viewers(&[peer].into());
             assert!(viewers.contains(&id), "{id:?} sees {peer:?}");
         }
+    }
+}
+
+/// Checks that each result changes for all nodes of a cohort or for none.
+fn check_cohorts(before: &Engine, after: &Engine, state: &State) {
+    let ids = Vec::from_iter(state.nodes().map(|node| node.id));
+    let meter = Meter::new("steps", u64::MAX);
+    let Some(cohorts) = Difference::of(before, after).cohorts([before, after], &ids, &meter) else {
+        return;
+    };
+    assert_eq!(cohorts.concat().len(), ids.len());
+    let routes = |engine: &Engine, id| {
+        let routers = after.nodes_with_routes().filter(|router| engine.sees(id, *router));
+        Vec::from_iter(routers.map(|router| engine.routes(id, router, &routes_of(state, router))))
+    };
+    let changes = |id: NodeId| {
+        [
+            before.class_peers(id).ne(after.class_peers(id)),
+            routes(before, id) != routes(after, id),
+            filter(before, id) != filter(after, id),
+            before.ssh_policy(id) != after.ssh_policy(id),
+            before.is_ssh_destination(id) != after.is_ssh_destination(id),
+            before.attributes(id) != after.attributes(id),
+        ]
+    };
+    for cohort in cohorts.iter().filter(|cohort| cohort.len() > 1) {
+        let kinds = BTreeSet::from_iter(cohort.iter().copied().map(changes));
+        assert_eq!(kinds.len(), 1, "cohort {cohort:?} has the changes {kinds:?}");
     }
 }
 
@@ -430,7 +462,7 @@ fn an_ssh_rule_or_an_attribute_for_one_tag_concerns_only_its_nodes() {
                 || difference.may_change_attributes(&after, *id)
         });
         assert_eq!(Vec::from_iter(concerned), [NodeId(7)], "{section}");
-        assert!(difference.audience().is_some());
+        assert!(difference.audience(&before, &after).is_some());
     }
 }
 
@@ -451,5 +483,5 @@ fn an_ingress_is_in_the_audience_of_a_funnel_node_that_loses_its_ipv4_address() 
     let after = before.follow(tailnet.state(), &change);
     assert!(after.hides_ipv4(node));
     let difference = Difference::of(&before, &after);
-    assert!(difference.audience().unwrap().contains(&ingress));
+    assert!(difference.audience(&before, &after).unwrap().contains(&ingress));
 }

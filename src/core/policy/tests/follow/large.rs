@@ -60,12 +60,13 @@ proptest! {
             engine = engine.follow(tailnet.state(), &change);
             let anew = Engine::of(tailnet.state());
             let difference = Difference::of(&before, &engine);
+            let audience = difference.audience(&before, &engine);
             prop_assert_eq!(engine.class_count(), anew.class_count());
             for id in tailnet.state().nodes().map(|node| node.id) {
                 let (old, new) = (results(&before, id), results(&engine, id));
                 prop_assert_eq!(&new, &results(&anew, id));
                 prop_assert!(old.1 == new.1 || difference.may_change_filter(&engine, id));
-                let is_notified = difference.audience().is_none_or(|nodes| nodes.contains(&id));
+                let is_notified = audience.as_ref().is_none_or(|nodes| nodes.contains(&id));
                 prop_assert!(old == new || is_notified);
             }
         }
