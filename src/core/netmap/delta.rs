@@ -24,7 +24,7 @@ use super::message_builder::{MessageBuilder, concerns_itself, replaces_filter_in
 use super::narrowing::may_narrow;
 use super::node::{NodeContext, stores_netmap};
 use super::plan::DeltaPlan;
-use super::profile::owner;
+use super::profile::{changed_profiles, owner};
 use super::{BASE_FILTER, Encoding, NetmapConfig, NetmapInput, Placement};
 
 /// Maximum number of changed or visible nodes whose plan is computed and encoded in negligible
@@ -50,6 +50,8 @@ pub struct Delta {
     changes_all_dns: bool,
     /// Users whose nodes may have other DNS profiles.
     regrouped: BTreeSet<UserId>,
+    /// Users of whom clients get another name or picture.
+    profiles: BTreeSet<UserId>,
     /// True if the message of a viewer follows from the changed nodes that it sees.
     groups_by_seen: bool,
 }
@@ -110,7 +112,8 @@ impl Delta {
             groups_by_seen: is_only_of_peers && is_simple,
             is_only_of_peers,
             changes_all_dns,
-            regrouped: regrouped_users(&before.state, &after.state),
+            regrouped: regrouped_users(&before, &after, &change),
+            profiles: changed_profiles(&before.state, &after.state, &change),
             difference,
             before,
             after,
@@ -228,7 +231,14 @@ impl Delta {
     /// Returns the plan of the change for the group of `viewer`.
     pub fn plan(&self, viewer: NodeId) -> DeltaPlan {
         let inputs = (&*self.before, &*self.after);
-        DeltaPlan::of(inputs, &self.change, self.difference.as_ref(), viewer, self.now)
+        DeltaPlan::of(
+            inputs,
+            &self.change,
+            &self.profiles,
+            self.difference.as_ref(),
+            viewer,
+            self.now,
+        )
     }
 
     /// Encodes the frame shared by all viewers with this plan; `None` if it is empty.
@@ -357,7 +367,7 @@ impl Delta {
     /// Adds the viewer's packet filter, SSH policy, attributes and DNS configuration if they
     /// changed, and its changed owner.
     fn add_policy(&self, builder: &mut MessageBuilder, config: &NetmapConfig, viewer: &Node) {
-        let own = Some(owner(viewer)).filter(|user| self.change.users.contains(user));
+        let own = Some(owner(viewer)).filter(|user| self.profiles.contains(user));
         builder.owners.extend(own);
         let old = &self.before.engine;
         let new = &self.after.engine;
@@ -428,15 +438,9 @@ impl Delta {
     }
 }
 
-/// Returns true if the records, aliases or profiles differ, or possibly the members of a profile.
+/// Returns true if the records, aliases or profiles differ.
 fn changes_dns_settings(before: &NetmapInput, after: &NetmapInput, change: &Change) -> bool {
-    let mut profiles = after.state.dns_profiles().iter();
-    change.extra_records
-        || change.dns_overrides
-        || change.policy
-            && !profiles
-                .all(|profile| before.engine.has_same_members(&after.engine, &profile.target))
-        || !Arc::ptr_eq(&before.aliases, &after.aliases)
+    change.extra_records || change.dns_overrides || !Arc::ptr_eq(&before.aliases, &after.aliases)
 }
 
 impl DeltaFrames {

@@ -27,7 +27,7 @@ const OWN_PEERS_MAX: usize = 8;
 pub struct DeltaPlan {
     /// True if so many peers differ that a full map is better; then only [`Self::removed`] is set.
     pub(super) is_too_long: bool,
-    /// Changed users who own a visible node.
+    /// Users with a changed profile who own a visible node.
     pub(super) users: BTreeSet<UserId>,
     /// Peers sent as full nodes, with the routes that the viewer can use through them.
     pub(super) full: BTreeMap<NodeId, BTreeSet<IpNet>>,
@@ -44,10 +44,11 @@ pub struct DeltaPlan {
 
 impl DeltaPlan {
     /// Computes the plan for all viewers that are in the classes and have the placements of
-    /// `viewer` before and after the change.
+    /// `viewer` before and after the change. `profiles` are the users whose profiles differ.
     pub(super) fn of(
         (before, after): (&NetmapInput, &NetmapInput),
         change: &Change,
+        profiles: &BTreeSet<UserId>,
         difference: Option<&Difference>,
         viewer: NodeId,
         now: Timestamp,
@@ -63,7 +64,7 @@ impl DeltaPlan {
         if by_policy > POLICY_CHANGES_MAX || new > NEW_NODES_MAX || change.signatures {
             return Self { is_too_long: true, removed: visible.removed, ..Self::default() };
         }
-        let users = change.users.iter().copied();
+        let users = profiles.iter().copied();
         let mut plan = Self {
             users: users.filter(|user| sees_user(after, viewer, *user)).collect(),
             ..Self::default()

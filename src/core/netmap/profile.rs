@@ -1,6 +1,8 @@
 //! Profiles of node owners (`tailcfg.UserProfile`).
 
-use hydrascale_state::{Node, State, User};
+use std::collections::BTreeSet;
+
+use hydrascale_state::{Change, Node, State, User};
 use hydrascale_types::tailcfg::{UserProfile, needs_escape, plain};
 use hydrascale_types::{TailnetId, UserId};
 use url::Url;
@@ -58,6 +60,12 @@ pub fn user_profile(state: &State, id: UserId) -> Option<UserProfile> {
         profile_pic_url: picture_url(&user.picture_url).unwrap_or_default(),
         ..Default::default()
     })
+}
+
+/// Returns the users whose profiles differ after a change.
+pub(super) fn changed_profiles(before: &State, after: &State, change: &Change) -> BTreeSet<UserId> {
+    let users = change.users.iter().copied();
+    users.filter(|id| user_profile(before, *id) != user_profile(after, *id)).collect()
 }
 
 /// Returns the first non-empty value of e-mail address, name and ID, as headscale does.

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_state::NodeChange;
+use hydrascale_state::{NodeChange, State};
 use hydrascale_types::{NodeId, UserId};
 
 use super::candidates::Candidates;
@@ -51,7 +51,7 @@ impl Delta {
         }
         nodes.extend(shown);
         nodes.extend(self.change.nodes.keys());
-        nodes.extend(self.nodes_of(&self.change.users));
+        nodes.extend(self.nodes_of(&self.changed_accounts()));
         nodes.extend(self.nodes_of(&self.regrouped));
         nodes.extend(self.before.rerouted_viewers(&self.after));
         // The parts are sorted already, which the stable sort uses.
@@ -110,7 +110,7 @@ impl Delta {
             .iter()
             .filter(|(id, node_change)| is_shown(node_change, after.state.is_online(**id)));
         let mut nodes = BTreeSet::from_iter(changed.map(|(id, _)| *id));
-        nodes.extend(self.nodes_of(&change.users));
+        nodes.extend(self.nodes_of(&self.profiles));
         if before.connectors != after.connectors {
             nodes.extend(before.connectors.nodes().chain(after.connectors.nodes()));
         }
@@ -121,6 +121,17 @@ impl Delta {
             nodes.extend(before.regional().routers().chain(after.regional().routers()));
         }
         nodes
+    }
+
+    /// Returns the users whose nodes may show another warning about their account.
+    fn changed_accounts(&self) -> BTreeSet<UserId> {
+        let account = |state: &State, id: UserId| {
+            let user = state.user(id).filter(|_| !state.is_closed())?;
+            Some((user.suspension_reason(), user.is_signed_out(), user.must_log_in_by()))
+        };
+        let (before, after) = (&self.before.state, &self.after.state);
+        let users = self.change.users.iter().copied();
+        users.filter(|id| account(before, *id) != account(after, *id)).collect()
     }
 
     fn nodes_of<'a>(&'a self, users: &'a BTreeSet<UserId>) -> impl Iterator<Item = NodeId> {

@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 
 use hydrascale_policy::Engine;
 use hydrascale_proto::state::v1::DnsProfile;
-use hydrascale_state::{Node, State};
+use hydrascale_state::{Change, Node, State};
 use hydrascale_types::UserId;
+
+use crate::NetmapInput;
 
 /// Returns the profiles of a node, the one that takes precedence first.
 pub fn profiles_of<'a>(state: &'a State, engine: &Engine, node: &Node) -> Vec<&'a DnsProfile> {
@@ -13,10 +15,25 @@ pub fn profiles_of<'a>(state: &'a State, engine: &Engine, node: &Node) -> Vec<&'
     profiles.filter(|profile| engine.is_member(node, &profile.target)).collect()
 }
 
-/// Returns the users who may have other profiles under the same policy.
-pub(crate) fn regrouped_users(before: &State, after: &State) -> BTreeSet<UserId> {
-    if after.dns_profiles().is_empty() {
+/// Returns the users whose nodes have other profiles because they are in other groups.
+pub(crate) fn regrouped_users(
+    before: &NetmapInput,
+    after: &NetmapInput,
+    change: &Change,
+) -> BTreeSet<UserId> {
+    let state = &after.state;
+    if state.dns_profiles().is_empty() {
         return BTreeSet::new();
     }
-    after.indexed_users().renamed_since(before.indexed_users())
+    let mut users = state.indexed_users().renamed_since(before.state.indexed_users());
+    for profile in state.dns_profiles().iter().filter(|_| change.policy) {
+        users.extend(before.engine.changed_members(&after.engine, &profile.target));
+    }
+    users.retain(|user| {
+        let node = state.nodes_by_user(*user).find(|node| !node.is_tagged());
+        node.is_some_and(|node| {
+            profiles_of(state, &before.engine, node) != profiles_of(state, &after.engine, node)
+        })
+    });
+    users
 }

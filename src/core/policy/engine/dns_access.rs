@@ -4,14 +4,15 @@
 use std::collections::BTreeSet;
 
 use hydrascale_state::Node;
-use hydrascale_types::NodeId;
 use hydrascale_types::tailcfg::{FilterRule, NetPortRange, PortRange};
+use hydrascale_types::{NodeId, UserId};
 
 use super::Engine;
 use crate::filter::sources::texts;
 use crate::plan::{Rule, Source, Target};
 use crate::selector::Selector;
 use crate::selector::owner::Owner;
+use crate::selector::resolved_terms::named_users;
 
 const DNS_PORT: u16 = 53;
 const TCP: u8 = 6;
@@ -28,13 +29,21 @@ impl Engine {
         owner.matches_now(&selector, &self.document.names, users)
     }
 
-    /// Returns true if [`Self::is_member`] has the same results in another engine for the same users.
-    pub fn has_same_members(&self, other: &Self, name: &str) -> bool {
-        let [one, other] = [self, other].map(|engine| {
+    /// Returns the users who are in a group in only one of two engines, if their policies define the
+    /// group differently.
+    pub fn changed_members(&self, other: &Self, name: &str) -> BTreeSet<UserId> {
+        let [listed, other_listed] = [self, other].map(|engine| {
             let members = engine.document.names.groups.get(name);
             members.map(|all| Vec::from_iter(all.iter().map(|member| &member.text)))
         });
-        one == other
+        if listed == other_listed {
+            return BTreeSet::new();
+        }
+        let group = Selector::Group(name.to_owned());
+        let [users, other_users] = [self, other].map(|engine| {
+            BTreeSet::from_iter(named_users(&group, &engine.document.names, &engine.table.users))
+        });
+        &users ^ &other_users
     }
 
     /// Returns true if `viewer` may send DNS queries to `connector`.
