@@ -89,6 +89,15 @@ impl NodeTable {
         Self { ingress_tags, ..table }
     }
 
+    /// Returns the table of the same state for another document, with the same indexes.
+    pub(super) fn for_document(&self, state: &State, document: &Document) -> Self {
+        let compact = Self::of(state, document);
+        let node = |id: NodeId| compact.node(compact.index_of(id)?).cloned();
+        let mut table = Self { nodes: Vector::new(), ..compact.clone() };
+        table.fill(self.ids.iter().map(|id| (*id, node(*id))));
+        table
+    }
+
     /// Creates the table for the tests of a policy. It has all nodes, so that a suspension does not
     /// prevent changes of the policy.
     pub(super) fn for_tests(state: &State) -> Self {

@@ -46,7 +46,12 @@ impl Engine {
             false => (Arc::clone(&self.document), self.parse_errors.clone()),
         };
         if change.policy && !self.has_table_for(&document) {
-            return Arc::new(Self { parse_errors, ..Self::new(document, state) });
+            let table = table.for_document(state, &document);
+            let services = HostedService::all(&document, state);
+            return Arc::new(Self {
+                parse_errors,
+                ..Self::compile_with(document, table, services)
+            });
         }
         let next = match changed_nodes.is_empty() && change.users.is_empty() {
             true => Arc::clone(self),
