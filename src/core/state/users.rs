@@ -43,6 +43,8 @@ pub enum UserKey {
 pub struct Users {
     pub(super) rows: OrdMap<UserId, Arc<User>>,
     by_key: OrdMultimap<UserKey, UserId>,
+    /// Results of [`Self::only_named`]. A policy asks for each member of each group several times.
+    by_unique_name: OrdMap<Arc<str>, UserId>,
     /// Users with requests for access, by the time of their next change.
     requesters: OrdSet<(Timestamp, UserId)>,
 }
@@ -63,11 +65,34 @@ impl Users {
         for key in new.difference(&old) {
             self.by_key.insert(key.clone(), id);
         }
+        for key in old.symmetric_difference(&new) {
+            if let UserKey::Name(name) | UserKey::Identity(name) = key {
+                self.update_unique_name(name);
+            }
+        }
         if let Some(at) = earlier.as_deref().and_then(User::next_access_change) {
             self.requesters.remove(&(at, id));
         }
         self.requesters.extend(next_change.map(|at| (at, id)));
         earlier
+    }
+
+    fn update_unique_name(&mut self, name: &str) {
+        let identified = self.by_key.get(UserKey::Identity(name.to_owned())).next();
+        let only = identified.or_else(|| {
+            let mut named = self.by_key.get(UserKey::Name(name.to_owned()));
+            named.next().filter(|_| named.next().is_none())
+        });
+        match only.filter(|_| !name.is_empty()) {
+            Some(id) => self.by_unique_name.insert(name.into(), *id),
+            None => self.by_unique_name.remove(name),
+        };
+    }
+
+    /// Returns the user with this identity at a provider, else the only user with this name or email
+    /// address.
+    pub fn only_named(&self, name: &str) -> Option<UserId> {
+        self.by_unique_name.get(name).copied()
     }
 
     /// Returns the users who have requests for access, each with the time of its next change, the

@@ -52,6 +52,11 @@ impl PolicyUsers {
         }
     }
 
+    /// Returns the user that a name in a policy matches; `None` if it matches none or several.
+    pub(crate) fn only_named(&self, token: &str) -> Option<UserId> {
+        self.all.only_named(local_name(token))
+    }
+
     /// Returns the user with this ID.
     pub fn user(&self, id: UserId) -> Option<&User> {
         self.all.get(id).map(|user| &**user)

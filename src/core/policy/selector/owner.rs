@@ -93,6 +93,5 @@ fn is_only_match(users: &PolicyUsers, token: &str, user: &User) -> bool {
     let name = token.strip_suffix('@').unwrap_or(token);
     // Most names belong to other users: this test avoids a lookup.
     let own = [&user.provider_id, &user.email, &user.name];
-    own.into_iter().any(|own| own == name)
-        && matches!(users.named(token).as_slice(), [only] if only.id == user.id)
+    own.into_iter().any(|own| own == name) && users.only_named(token) == Some(user.id)
 }

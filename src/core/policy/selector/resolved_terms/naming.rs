@@ -57,10 +57,7 @@ fn is_outside(node: &PolicyNode) -> bool {
 /// Returns the users that a selector names. A name that matches no user or several users is
 /// ignored.
 pub(crate) fn named_users(selector: &Selector, names: &Names, users: &PolicyUsers) -> Vec<UserId> {
-    let named = |token: &str| match users.named(token).as_slice() {
-        [user] => Some(user.id),
-        _ => None,
-    };
+    let named = |token: &str| users.only_named(token);
     match selector {
         Selector::User(token) => named(token).into_iter().collect(),
         Selector::Domain(domain) => users.of_domain(domain).map(|user| user.id).collect(),
