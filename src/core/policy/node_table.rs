@@ -127,12 +127,28 @@ impl NodeTable {
     }
 
     /// Creates a table; `nodes` are in id order.
+    #[cfg(test)]
     pub(super) fn new(nodes: Vec<PolicyNode>, users: PolicyUsers) -> Self {
         let mut table = Self::empty(users);
         let addresses =
             nodes.iter().flat_map(|node| node.addresses.iter().map(|address| (*address, node.id)));
         table.addresses = addresses.collect();
         table.fill(nodes.into_iter().map(|node| (node.id, Some(node))));
+        table
+    }
+
+    /// Returns the table with these users and with further nodes, which have higher IDs and no routes.
+    pub(super) fn extended(&self, nodes: Vec<PolicyNode>, users: PolicyUsers) -> Self {
+        let mut table = Self { has_admin: has_admin(&users), users, ..self.clone() };
+        for node in nodes {
+            let index = table.size();
+            Arc::make_mut(&mut table.ids).push(node.id);
+            table.all.insert(index);
+            table.addresses.extend(node.addresses.iter().map(|address| (*address, node.id)));
+            table.owned.move_index(index, [&[], node.owner.as_slice()]);
+            table.tagged.move_index(index, [&[], node.tags.as_slice()]);
+            table.nodes.push_back(Some(Arc::new(node)));
+        }
         table
     }
 
@@ -333,6 +349,13 @@ impl NodeTable {
 
     /// Returns those of `nodes` that meet one of the postures.
     pub(super) fn conforming(&self, nodes: &NodeSet, postures: &[Posture]) -> NodeSet {
+        if let Some(attributes) = self.test_attributes.as_deref() {
+            let meet = self
+                .nodes_at(nodes)
+                .next()
+                .is_some_and(|node| node.meets(postures, Some(attributes)));
+            return if meet { nodes.clone() } else { NodeSet::default() };
+        }
         // Many nodes have equal attributes.
         let mut known: BTreeMap<(&Device, Option<NodeId>), bool> = BTreeMap::new();
         let mut conforming = NodeSet::default();
@@ -340,7 +363,7 @@ impl NodeTable {
             // Nodes with attributes of their own share no result.
             let alone = (!node.attributes.is_empty()).then_some(node.id);
             let meets = known.entry((&node.device, alone));
-            if *meets.or_insert_with(|| node.meets(postures, self.test_attributes.as_deref())) {
+            if *meets.or_insert_with(|| node.meets(postures, None)) {
                 conforming.insert(index);
             }
         }

@@ -92,11 +92,16 @@ fn run_plan(
         }
         None => (&document.names, table),
     };
+    let terms = match document.needs_hostinfo() {
+        // They are resolved for the attributes of each test.
+        true => ResolvedTerms::default(),
+        false => ResolvedTerms::of(&plan.terms, names, table),
+    };
     let mut runner = TestRunner {
         document,
         names,
         plan,
-        terms: &ResolvedTerms::of(&plan.terms, names, table),
+        terms: &terms,
         table,
         selectors: &selectors,
         effort: &Effort::for_text(document.text_bytes),

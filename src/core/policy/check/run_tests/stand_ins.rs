@@ -63,9 +63,8 @@ pub(super) fn with_stand_ins(
     if stand_ins.owners.is_empty() && stand_ins.tags.is_empty() {
         return None;
     }
-    let existing = table.iter().map(|(_, node)| node.clone());
-    let nodes = existing.chain(stand_ins.nodes(table)).collect();
-    Some((stand_ins.names, NodeTable::new(nodes, stand_ins.users)))
+    let nodes = stand_ins.nodes(table);
+    Some((stand_ins.names, table.extended(nodes, stand_ins.users)))
 }
 
 /// Owners that need a stand-in.
