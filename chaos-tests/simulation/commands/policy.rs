@@ -55,6 +55,9 @@ impl Draw<'_> {
         }
         if policy.rules.is_empty() || self.chance(15) {
             policy.rules = self.several(RULES_MAX, || self.rule());
+        } else if self.chance(15) {
+            let count = policy.rules.len();
+            policy.rules.swap(self.range(0..count), self.range(0..count));
         } else if self.range(0..RULES_MAX) < policy.rules.len() {
             let position = self.range(0..policy.rules.len());
             policy.rules.remove(position);

@@ -2,6 +2,7 @@
 
 mod aliases;
 mod attributes;
+mod audience;
 mod authorization;
 mod company;
 mod connectors;

@@ -60,11 +60,12 @@ const NAMES: &str = r#"
     "ipsets":{"ipset:few":["100.64.0.0/29","remove 100.64.0.5"],"ipset:more":["ipset:few","h","fd7a:115c:a1e0::3"],
               "ipset:two":["100.64.0.2","fd7a:115c:a1e0::2"],"ipset:routed":["10.0.0.0/8","192.168.0.0/24"]},
     "tagOwners":{"tag:x":[],"tag:y":[]},
+    "postures":{"posture:new":["node:os == 'linux'"]},
 "#;
 
 /// Rules that are added, removed and moved one by one: acls, then grants, then SSH rules, then
 /// attributes.
-const RULES: [(&str, &str); 27] = [
+const RULES: [(&str, &str); 32] = [
     ("acls", r#"{"action":"accept","src":["u1@"],"dst":["tag:x:22"]}"#),
     ("acls", r#"{"action":"accept","src":["group:one"],"dst":["autogroup:self:*"]}"#),
     ("acls", r#"{"action":"accept","src":["group:a"],"dst":["autogroup:self:80"]}"#),
@@ -90,6 +91,14 @@ const RULES: [(&str, &str); 27] = [
         r#"{"src":["autogroup:admin"],"dst":["autogroup:self"],"app":{"tailscale.com/cap/drive":[{}]}}"#,
     ),
     ("grants", r#"{"src":["ipset:few"],"dst":["autogroup:internet"],"ip":["*"]}"#),
+    ("grants", r#"{"src":["u1@"],"dst":["net"],"ip":["tcp:20"],"via":["tag:x"]}"#),
+    ("grants", r#"{"src":["*"],"dst":["ipset:routed"],"ip":["21"],"via":["tag:x","tag:y"]}"#),
+    ("grants", r#"{"src":["group:b"],"dst":["autogroup:internet"],"ip":["*"],"via":["tag:y"]}"#),
+    ("grants", r#"{"src":["u2@"],"dst":["8.8.8.0/24","net"],"ip":["53"]}"#),
+    (
+        "grants",
+        r#"{"src":["autogroup:member"],"dst":["autogroup:self"],"ip":["23"],"srcPosture":["posture:new"]}"#,
+    ),
     ("ssh", r#"{"action":"accept","src":["group:a"],"dst":["autogroup:self"],"users":["root"]}"#),
     (
         "ssh",
