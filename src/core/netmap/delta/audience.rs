@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use hydrascale_policy::Difference;
 use hydrascale_state::{NodeChange, State};
 use hydrascale_types::{NodeId, UserId};
 
@@ -89,16 +90,28 @@ impl Delta {
         };
         let (before, after) = (&self.before.engine, &self.after.engine);
         let mut viewers = difference.audience(before, after)?;
-        if self.change.policy || !self.change.users.is_empty() {
-            // The filter of a connector lists the viewers that get it as a resolver.
-            let mut connectors = BTreeSet::from_iter(self.after.connectors.nodes());
-            connectors.retain(|id| difference.may_change_filter(after, *id));
+        let connectors = self.changed_connectors(difference);
+        if !connectors.is_empty() {
             viewers.extend(after.viewers(&connectors));
+            viewers.extend(connectors);
             viewers.sort();
             viewers.dedup();
         }
         viewers.retain(|id| known.binary_search(id).is_err());
         Some(Candidates::new(self, difference).select(viewers, known.len()))
+    }
+
+    /// Returns the app connectors that other viewers may get as resolvers.
+    fn changed_connectors(&self, difference: &Difference) -> BTreeSet<NodeId> {
+        let (old, new) = (&self.before.connectors, &self.after.connectors);
+        let mut nodes = BTreeSet::from_iter(old.nodes().chain(new.nodes()));
+        if old == new {
+            // The filter of a connector lists these viewers. A changed viewer is in the audience already.
+            let has_other_rules = self.change.policy || !self.change.users.is_empty();
+            let engine = &self.after.engine;
+            nodes.retain(|id| has_other_rules && difference.may_change_filter(engine, *id));
+        }
+        nodes
     }
 
     /// Returns the nodes of which peers may get other fields, another owner's profile, other regional
@@ -111,7 +124,7 @@ impl Delta {
             .filter(|(id, node_change)| is_shown(node_change, after.state.is_online(**id)));
         let mut nodes = BTreeSet::from_iter(changed.map(|(id, _)| *id));
         nodes.extend(self.nodes_of(&self.profiles));
-        if before.connectors != after.connectors {
+        if self.difference.is_none() && before.connectors != after.connectors {
             nodes.extend(before.connectors.nodes().chain(after.connectors.nodes()));
         }
         if let Some(difference) = &self.difference {

@@ -73,8 +73,9 @@ impl<'a> Candidates<'a> {
         let mut divided: BTreeMap<_, Vec<NodeId>> = BTreeMap::new();
         for (number, cohort) in by_rules.into_iter().enumerate() {
             for id in cohort {
-                let region = after.state.routing_region(id);
-                let key = (number, region, after.runs_ssh(id), after.connectors.contains(id));
+                let roles = [before, after]
+                    .map(|input| (input.state.routing_region(id), input.connectors.contains(id)));
+                let key = (number, roles, after.runs_ssh(id));
                 divided.entry(key).or_default().push(id);
             }
         }
@@ -89,6 +90,7 @@ impl<'a> Candidates<'a> {
         self.charge_rules(1);
         self.has_other_peers(viewer)
             || before.funnel_problem(viewer) != after.funnel_problem(viewer)
+            || before.connectors.contains(viewer) != after.connectors.contains(viewer)
             || self.has_other_attributes(viewer)
             || self.has_other_dns_routes(viewer)
             || self.has_other_ssh_policy(viewer)

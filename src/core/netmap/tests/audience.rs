@@ -68,6 +68,9 @@ fn edit() -> impl Strategy<Value = Edit> {
             .prop_map(|condition| Edit::Define("/postures/posture:managed", json!([condition]))),
         2 => prop::collection::vec(select(RANGES), 1..3)
             .prop_map(|ranges| Edit::Define("/ipsets/ipset:lab", json!(ranges))),
+        1 => select(PEOPLE).prop_map(|people| {
+            Edit::Define("/nodeAttrs", application_for(&[people, "tag:team0"]))
+        }),
         2 => (0..6_u64, 0..4_u8).prop_map(|(user, team)| Edit::Toggle { user, team }),
         2 => (0..2_u8, select(&["staff@idp", "other@idp"][..]))
             .prop_map(|(person, group)| Edit::Directory { person, group }),
@@ -152,10 +155,8 @@ impl EditedCompany {
             net.report(laptop, mac);
         }
         let mut policy = company.policy();
-        let application = json!({"connectors": ["tag:team0"], "domains": ["app.example"]});
         policy["ipsets"] = json!({"ipset:lab": [RANGES[0]]});
-        policy["nodeAttrs"] =
-            json!([{"target": ["*"], "app": {"tailscale.com/app-connectors": [application]}}]);
+        policy["nodeAttrs"] = application_for(&["*"]);
         let mut edited = Self { net, policy };
         edited.edit_list("/acls", |_| {});
         edited.net.take_delta();
@@ -211,6 +212,12 @@ impl EditedCompany {
         });
         maps.collect()
     }
+}
+
+/// Returns `nodeAttrs` that give these targets an application behind the connector.
+fn application_for(targets: &[&str]) -> Value {
+    let application = json!({"connectors": ["tag:team0"], "domains": ["app.example"]});
+    json!([{"target": targets, "app": {"tailscale.com/app-connectors": [application]}}])
 }
 
 fn synced(person: u8, group: &str) -> pb::SyncUser {
