@@ -83,7 +83,7 @@ async fn list(call: Call, _: Path<0>, _: RawBody<NoBody>) -> ApiResult<Response>
 
 fn has_unapproved_route(node: &Node) -> bool {
     let mut offered = node.hostinfo.routable_ips.iter();
-    offered.any(|route| !node.approved_routes.contains(route))
+    offered.any(|route| node.approved_routes.binary_search(route).is_err())
 }
 
 /// Returns the node with this address, label or MagicDNS name. A host name selects none, because each

@@ -188,16 +188,21 @@ impl Permissions {
     /// approves, sorted. Returns none if an administrator has set the node's routes under this
     /// version of the policy, or if the node is an ingress of Funnel, which cannot route.
     pub fn open_routes(&self, state: &State, node: &Node) -> Vec<IpNet> {
+        if node.routes_set_under == self.version {
+            return Vec::new();
+        }
         let advertised = &node.hostinfo.routable_ips;
         let served = self.served_by(state, node);
         let open: Vec<IpNet> = advertised
             .iter()
             .copied()
-            .filter(|route| *route == route.trunc() && !node.approved_routes.contains(route))
+            .filter(|route| {
+                *route == route.trunc() && node.approved_routes.binary_search(route).is_err()
+            })
             .filter(|route| !state.carried_by(*route).is_empty())
             .filter(|route| !served.has_ended(node, route))
             .collect();
-        if open.is_empty() || node.routes_set_under == self.version {
+        if open.is_empty() {
             return Vec::new();
         }
         if IngressTags::of(&self.document).matches(node) {

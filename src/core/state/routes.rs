@@ -5,4 +5,5 @@ pub(crate) mod learned;
 pub(crate) mod overlap;
 pub(crate) mod regional;
 pub(crate) mod routers;
+pub(crate) mod set;
 pub(crate) mod table;

@@ -79,7 +79,7 @@ pub(super) fn routes(view: &View) -> Rendered {
     let mut available = BTreeMap::<_, Vec<_>>::new();
     for node in state.nodes().filter(|node| state.is_connected(node)) {
         for route in &node.approved_routes {
-            if node.hostinfo.routable_ips.contains(route) {
+            if node.hostinfo.advertises(route) {
                 available.entry(node.id).or_default().push(route);
             }
         }

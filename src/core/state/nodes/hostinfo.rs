@@ -33,6 +33,8 @@ pub struct HostinfoSummary {
     pub hostname: String,
     /// [`Hostinfo::routable_ips`]
     pub routable_ips: Vec<IpNet>,
+    /// [`Self::routable_ips`] in order, for [`Self::advertises`].
+    pub sorted_routes: Box<[IpNet]>,
     /// Ports of the peer API (Taildrop, DNS of exit nodes) among [`Hostinfo::services`], without
     /// descriptions.
     pub peer_api: Vec<Service>,
@@ -64,6 +66,13 @@ pub struct HostinfoSummary {
     pub has_net_info: bool,
 }
 
+impl HostinfoSummary {
+    /// Returns true if the client advertises exactly this route.
+    pub fn advertises(&self, route: &IpNet) -> bool {
+        self.sorted_routes.binary_search(route).is_ok()
+    }
+}
+
 impl From<Hostinfo> for HostinfoSummary {
     fn from(hostinfo: Hostinfo) -> Self {
         let mut peer_api = hostinfo.services;
@@ -72,6 +81,8 @@ impl From<Hostinfo> for HostinfoSummary {
             service.description = String::new();
         }
         peer_api.shrink_to_fit();
+        let mut sorted_routes = hostinfo.routable_ips.clone().into_boxed_slice();
+        sorted_routes.sort_unstable();
         Self {
             ipn_version: hostinfo.ipn_version,
             os: hostinfo.os,
@@ -79,6 +90,7 @@ impl From<Hostinfo> for HostinfoSummary {
             device_model: hostinfo.device_model,
             hostname: hostinfo.hostname,
             routable_ips: hostinfo.routable_ips,
+            sorted_routes,
             peer_api,
             ssh_host_keys: hostinfo.ssh_host_keys,
             location: hostinfo.location.map(Box::new),

@@ -6,7 +6,7 @@ use ipnet::IpNet;
 
 use super::caller::States;
 use crate::reason::{self, Reason};
-use crate::routes::apply::overlaps;
+use crate::routes::set::RouteSet;
 use crate::tables::difference::differing;
 use crate::{Authority, Node};
 
@@ -40,9 +40,9 @@ pub(crate) fn undone_for_node(
 /// Returns a withdrawn route that a newly approved one overlaps.
 fn approved_again(old: &Node, new: &Node) -> Option<IpNet> {
     let is_new = |route: &&IpNet| old.approved_routes.binary_search(route).is_err();
-    let gained = Vec::from_iter(new.approved_routes.iter().filter(is_new).copied());
+    let gained = RouteSet::from_iter(new.approved_routes.iter().filter(is_new).copied());
     let mut withdrawn = old.withdrawn_routes.iter().copied();
-    withdrawn.find(|route| gained.iter().any(|approved| overlaps(*approved, *route)))
+    withdrawn.find(|route| gained.overlaps(*route))
 }
 
 /// Checks the services that an operation has changed or names: their tags, and the refusals of

@@ -7,6 +7,7 @@ use hydrascale_proto::state::v1::{ApproveRoutes, Refusal, RefusalCode, SetApprov
 use hydrascale_types::NodeId;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
+use super::set::RouteSet;
 use crate::apply::result::{OpResult, done, forbidden, invalid, refuse};
 use crate::apply::txn::Txn;
 use crate::rights::{Area, Rights};
@@ -15,21 +16,16 @@ use crate::{Approval, Entity, Node, reason};
 /// Maximum number of approved routes per node: each is an entry in the netmap of every peer.
 const MAX_ROUTES: usize = 1024;
 
-/// Ranges for private networks (RFC 1918, RFC 6598, RFC 4193).
-const PRIVATE_RANGES: [&str; 5] =
-    ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "fc00::/7"];
-
 impl Txn<'_> {
     pub(crate) fn set_approved_routes(&mut self, op: &SetApprovedRoutes) -> OpResult {
         let node = self.existing_node(NodeId(op.node_id))?;
         let mut routes = with_both_exits(parse_routes(&op.routes)?);
         if let Some(keep) = &op.keep {
-            let removed = with_both_exits(parse_routes(&keep.except)?);
-            routes.extend(node.approved_routes.iter().filter(|route| !removed.contains(route)));
+            let removed = BTreeSet::from_iter(with_both_exits(parse_routes(&keep.except)?));
+            routes.extend(node.approved_routes.iter().filter(|route| !removed.contains(*route)));
         }
         let approved_routes = normalize(routes)?;
-        let gained =
-            || approved_routes.iter().filter(|route| !node.approved_routes.contains(route));
+        let gained = || approved_routes.iter().filter(|route| !node.has_approved(route));
         if let Some(route) = gained().find(|route| self.state.is_tailnet_route(**route))
             && !self.authority().rights.covers(Rights::write(Area::Policy))
         {
@@ -80,8 +76,8 @@ impl Txn<'_> {
             return Err(outdated(reason::routes_owner_changed(node.id)));
         }
         let mut routes = parse_routes(&op.routes)?;
-        routes.retain(|route| node.hostinfo.routable_ips.contains(route));
-        routes.retain(|route| !node.approved_routes.contains(route));
+        routes.retain(|route| node.hostinfo.advertises(route));
+        routes.retain(|route| !node.has_approved(route));
         // Such a route would take over a node's address as soon as the node is deleted.
         routes.retain(|route| !self.state.carried_by(*route).is_empty());
         let is_full = routes.len() + node.approved_routes.len() > MAX_ROUTES;
@@ -106,15 +102,14 @@ fn with_both_exits(mut routes: Vec<IpNet>) -> Vec<IpNet> {
 
 /// Returns the withdrawn routes of a node after an administrator has replaced its approved routes.
 fn withdrawn(node: &Node, approved: &[IpNet]) -> Vec<IpNet> {
-    let is_new = |route: &&IpNet| node.approved_routes.binary_search(route).is_err();
-    let gained = Vec::from_iter(approved.iter().filter(is_new));
+    let gained =
+        RouteSet::from_iter(approved.iter().copied().filter(|route| !node.has_approved(route)));
     let mut routes = BTreeSet::from_iter(node.withdrawn_routes.iter().copied());
     routes.extend(&node.approved_routes);
-    routes.retain(|route| {
-        !approved.contains(route) && !gained.iter().any(|new| includes(**new, *route))
-    });
+    routes.retain(|route| approved.binary_search(route).is_err() && !gained.includes(*route));
     // Shorter prefixes stand for routes beyond the limit, so that no withdrawal is forgotten.
-    let mut length = 128_u8;
+    let mut length =
+        if routes.last().is_some_and(|route| route.addr().is_ipv4()) { 33_u8 } else { 128 };
     while routes.len() > MAX_ROUTES {
         length -= 1;
         let shorten = |route: IpNet| IpNet::new(route.addr(), length.min(route.prefix_len()));
@@ -122,25 +117,6 @@ fn withdrawn(node: &Node, approved: &[IpNet]) -> Vec<IpNet> {
         routes = shortened.map(|route| route.trunc()).collect();
     }
     Vec::from_iter(routes)
-}
-
-/// Returns true if a route includes another. An exit route includes no subnet, because it applies
-/// only to the clients that choose it.
-fn includes(outer: IpNet, inner: IpNet) -> bool {
-    outer == inner || outer.prefix_len() > 0 && outer.contains(&inner)
-}
-
-/// Returns true if two routes can carry traffic to the same address. An exit route carries none to private
-/// addresses.
-pub(crate) fn overlaps(one: IpNet, other: IpNet) -> bool {
-    let is_private = |route: IpNet| {
-        let mut ranges = PRIVATE_RANGES.iter().flat_map(|range| range.parse::<IpNet>());
-        ranges.any(|range| range.contains(&route))
-    };
-    let carries = |outer: IpNet, inner| {
-        includes(outer, inner) || outer.contains(&inner) && !is_private(inner)
-    };
-    carries(one, other) || carries(other, one)
 }
 
 /// Sorts the routes, removes duplicates and checks their number.

@@ -11,6 +11,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use hydrascale_types::NodeId;
 use ipnet::IpNet;
 
+use crate::tables::difference::differing;
 use crate::{Change, Node, State};
 
 /// Maximum number of addresses of nodes and services that a route is split around. A route with more
@@ -118,7 +119,7 @@ impl State {
 
     /// Returns the routers with a route that carries other prefixes than before a change.
     pub(crate) fn resplit_routers(&self, before: &Self, change: &Change) -> Vec<NodeId> {
-        let routes = if change.settings || change.services {
+        let routes = if change.settings && !self.prefixes().eq(before.prefixes()) {
             self.subnets()
         } else {
             self.subnets_around_moved_addresses(before, change)
@@ -139,7 +140,10 @@ impl State {
         });
         let versions =
             changed.flat_map(|(id, _)| before.node(*id).into_iter().chain(self.node(*id)));
-        let addresses = versions.flat_map(|node| crate::tables::index::addresses(node));
+        let of_services =
+            differing(&before.services.by_address, &self.services.by_address, |_, _| true);
+        let addresses =
+            versions.flat_map(|node| crate::tables::index::addresses(node)).chain(of_services);
         let around = addresses.flat_map(|ip| successors(Some(IpNet::from(ip)), IpNet::supernet));
         around.filter(|route| routers.contains_key(*route)).collect()
     }

@@ -8,6 +8,7 @@ pub(crate) mod local;
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -100,8 +101,10 @@ impl State {
 
     /// Returns the active subnet routes of all nodes.
     pub fn subnets(&self) -> BTreeSet<IpNet> {
-        let routes = self.index.routers_by_subnet.iter();
-        routes.map(|(prefix, _)| *prefix).collect()
+        let mut subnets =
+            Vec::from_iter(self.index.routers_by_subnet.iter().map(|(prefix, _)| *prefix));
+        subnets.dedup();
+        BTreeSet::from_iter(subnets)
     }
 
     /// Returns the availability of a node for its peers.
@@ -130,12 +133,11 @@ impl State {
         }
     }
 
-    /// Returns true if routes can move back to this subnet router from a healthy one.
-    fn has_failback(&self, id: NodeId) -> bool {
-        let subnets = self.node(id).into_iter().flat_map(|node| node.subnets());
-        let routers = BTreeSet::from_iter(subnets.flat_map(|prefix| self.routers_of(prefix)));
-        let mut nodes = routers.into_iter().filter_map(|router| self.node(router));
-        nodes.any(|node| self.routes_regionally() || node.router_priority() > 0)
+    /// Returns true if a subnet can move back to a router from a healthy one.
+    fn has_failback(&self, prefix: IpNet) -> bool {
+        let preferred = &self.index.with_router_priority;
+        self.routes_regionally()
+            || !preferred.is_empty() && self.routers_of(prefix).any(|id| preferred.contains(&id))
     }
 
     /// Returns what a node offers to its peers in vain because its shields are up, such as "a subnet
@@ -202,8 +204,22 @@ impl Node {
     /// Returns the routes that are both advertised and approved, sorted; none if the node is not
     /// authorized.
     pub fn active_routes(&self) -> impl Iterator<Item = IpNet> {
-        let approved = self.approved_routes.iter().copied();
-        approved.filter(|route| self.is_authorized() && self.hostinfo.routable_ips.contains(route))
+        let approved = if self.is_authorized() { &self.approved_routes[..] } else { &[] };
+        approved.iter().copied().filter(|route| self.hostinfo.advertises(route))
+    }
+
+    /// Returns true if the route is approved, whether or not the node advertises it.
+    pub(crate) fn has_approved(&self, route: &IpNet) -> bool {
+        self.approved_routes.binary_search(route).is_ok()
+    }
+
+    /// Returns true if two versions of a node are certain to have the same active routes.
+    pub(crate) fn has_routes_of(&self, other: &Self) -> bool {
+        self.awaits_approval == other.awaits_approval
+            && self.owner_suspended == other.owner_suspended
+            && self.approved_routes == other.approved_routes
+            && (Arc::ptr_eq(&self.hostinfo, &other.hostinfo)
+                || self.hostinfo.sorted_routes == other.hostinfo.sorted_routes)
     }
 
     /// Returns the value of the attribute [`ROUTER_PRIORITY`]; 0 without a valid one.

@@ -84,5 +84,6 @@ impl RouteTable {
 
 /// Returns the exit routes that the node offers to its peers.
 pub fn exit_routes(node: &Node) -> impl Iterator<Item = IpNet> {
-    node.active_routes().filter(|route| route.prefix_len() == 0)
+    let exits = node.approved_routes.iter().copied().filter(|route| route.prefix_len() == 0);
+    exits.filter(|route| node.is_authorized() && node.hostinfo.advertises(route))
 }

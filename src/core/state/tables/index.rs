@@ -43,15 +43,12 @@ impl<K: Ord + Clone, V: Ord + Clone + Default> OrdMultimap<K, V> {
         }
     }
 
-    /// Moves a value from some keys to others.
+    /// Moves a value from some keys to others. Both lists are sorted.
     fn move_to_keys(&mut self, old: &[K], new: &[K], value: &V) {
-        if old == new {
-            return;
-        }
-        for key in old {
+        for key in old.iter().filter(|key| new.binary_search(key).is_err()) {
             self.remove(key.clone(), value.clone());
         }
-        for key in new {
+        for key in new.iter().filter(|key| old.binary_search(key).is_err()) {
             self.insert(key.clone(), value.clone());
         }
     }
@@ -90,6 +87,7 @@ pub(crate) struct Index {
     pub(crate) nodes_by_approved_route: OrdMultimap<IpNet, NodeId>,
     /// Nodes for which [`offers_routes`] is true.
     pub(crate) offering_routes: OrdSet<NodeId>,
+    pub(crate) with_router_priority: OrdSet<NodeId>,
     pub(crate) node_by_key: OrdMap<NodeKey, NodeId>,
     pub(crate) node_by_ip: OrdMap<IpAddr, NodeId>,
     pub(crate) node_by_name: OrdMap<String, NodeId>,
@@ -121,17 +119,33 @@ impl Index {
         move_key(&mut self.node_by_ip, old.and_then(ipv6), new.and_then(ipv6), id);
         let [from, to] = [old, new].map(|node| node.map(|node| node.given_name.as_str()));
         self.move_name(from, to, id);
+        if old.zip(new).is_none_or(|(old, new)| !new.has_routes_of(old)) {
+            self.move_routes(id, old, new);
+        }
+        let has_priority = |node: &Node| !node.attributes.is_empty() && node.router_priority() > 0;
+        if old.map(|node| &node.attributes) != new.map(|node| &node.attributes) {
+            move_member(
+                &mut self.with_router_priority,
+                old.is_some_and(has_priority),
+                new.is_some_and(has_priority),
+                id,
+            );
+        }
+        move_member(
+            &mut self.offering_routes,
+            old.is_some_and(offers_routes),
+            new.is_some_and(offers_routes),
+            id,
+        );
+    }
+
+    fn move_routes(&mut self, id: NodeId, old: Option<&Node>, new: Option<&Node>) {
         let subnets = |node: &Node| Vec::from_iter(node.subnets());
         let [from, to] = [old, new].map(|node| node.map(subnets).unwrap_or_default());
         self.routers_by_subnet.move_to_keys(&from, &to, &id);
         let [from, to] =
             [old, new].map(|node| node.map_or(&[][..], |node| &node.approved_routes[..]));
         self.nodes_by_approved_route.move_to_keys(from, to, &id);
-        match [old, new].map(|node| node.is_some_and(offers_routes)) {
-            [false, true] => drop(self.offering_routes.insert(id)),
-            [true, false] => drop(self.offering_routes.remove(&id)),
-            [false, false] | [true, true] => {}
-        }
     }
 
     fn move_name(&mut self, old: Option<&str>, new: Option<&str>, id: NodeId) {
@@ -161,6 +175,14 @@ impl Index {
 fn offers_routes(node: &Node) -> bool {
     let is_connector = node.hostinfo.app_connector == Some(true) || node.learned.is_some();
     is_connector || !node.hostinfo.routable_ips.is_empty()
+}
+
+fn move_member(set: &mut OrdSet<NodeId>, was_member: bool, is_member: bool, id: NodeId) {
+    if is_member && !was_member {
+        set.insert(id);
+    } else if was_member && !is_member {
+        set.remove(&id);
+    }
 }
 
 fn move_key<K: Ord + Clone>(

@@ -1,6 +1,6 @@
 //! Results of probes, and the election of primary routers after every change of a router.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{RouterRow, SetRouterHealth};
@@ -12,12 +12,16 @@ use crate::apply::result::{OpResult, done};
 use crate::apply::txn::Txn;
 use crate::{NodeChange, Replica, State};
 
+/// Results of [`State::has_failback`], which all routers of a subnet share.
+type Failbacks = BTreeMap<IpNet, bool>;
+
 impl Txn<'_> {
     pub(crate) fn set_router_health(&mut self, op: &SetRouterHealth) -> OpResult {
+        let mut failbacks = Failbacks::new();
         for (ids, failing) in [(&op.failing, true), (&op.healthy, false)] {
             for id in ids.iter().copied().map(NodeId) {
                 if self.state.is_online_router(id) && self.state.router_row(id).failing != failing {
-                    self.put_router(id, failing);
+                    self.put_router(id, failing, &mut failbacks);
                     self.announce_routes(id);
                 }
             }
@@ -47,21 +51,20 @@ impl Txn<'_> {
             .map(|(id, _)| *id)
             .collect();
         let mut subnets = BTreeSet::new();
+        let mut failbacks = Failbacks::new();
         for id in changed {
             let versions = before.node(id).into_iter().chain(self.state.node(id));
             subnets.extend(versions.flat_map(|node| node.subnets()));
             if !self.state.is_online_router(id) {
-                self.reset_router(id, before);
+                self.reset_router(id, before, &mut failbacks);
                 continue;
             }
             if !before.is_usable_router(id) && self.state.is_usable_router(id) {
-                self.put_router(id, false);
+                self.put_router(id, false, &mut failbacks);
             }
             self.store_priority(id);
         }
-        for prefix in subnets {
-            self.elect(prefix, before.primary_router(prefix));
-        }
+        self.elect(subnets, before);
     }
 
     /// Marks the routers as changed whose routes carry other prefixes than before the command.
@@ -87,31 +90,38 @@ impl Txn<'_> {
     }
 
     /// Keeps the current primary unless another router has a better health or priority.
-    pub(super) fn elect(&mut self, prefix: IpNet, current: Option<NodeId>) {
-        let state = &self.state;
-        let elected = state.routers_of(prefix).min_by_key(|id| {
-            let rank = state.router_rank(*id);
-            (rank.health(), rank.priority, Some(*id) != current, rank, *id)
-        });
-        let is_shared = state.routers_of(prefix).nth(1).is_some();
-        let primary = elected.filter(|_| is_shared).map(|node_id| Primary { prefix, node_id });
-        if state.primaries.get(&prefix) != primary.as_ref() {
+    pub(super) fn elect(&mut self, subnets: BTreeSet<IpNet>, before: &State) {
+        let mut ranks = BTreeMap::new();
+        for prefix in subnets {
+            let current = before.primary_router(prefix);
+            let routers = Vec::from_iter(self.state.routers_of(prefix));
+            let elected = routers.iter().copied().min_by_key(|id| {
+                let rank = *ranks.entry(*id).or_insert_with(|| self.state.router_rank(*id));
+                (rank.health(), rank.priority, Some(*id) != current, rank, *id)
+            });
+            self.store_primary(prefix, elected.filter(|_| routers.len() > 1));
+            if elected != current {
+                for id in current.into_iter().chain(elected) {
+                    self.announce_routes(id);
+                }
+            }
+        }
+    }
+
+    fn store_primary(&mut self, prefix: IpNet, router: Option<NodeId>) {
+        let primary = router.map(|node_id| Primary { prefix, node_id });
+        if self.state.primaries.get(&prefix) != primary.as_ref() {
             match primary {
                 Some(primary) => self.put(primary),
                 None => self.delete::<Primary>(prefix),
             }
         }
-        if elected != current {
-            for id in current.into_iter().chain(elected) {
-                self.announce_routes(id);
-            }
-        }
     }
 
-    fn put_router(&mut self, id: NodeId, failing: bool) {
+    fn put_router(&mut self, id: NodeId, failing: bool, failbacks: &mut Failbacks) {
         let mut row = RouterRow { failing, ..self.state.router_row(id) };
         if failing {
-            row.has_failed = self.delays_failback(id);
+            row.has_failed = self.delays_failback(id, failbacks);
         } else {
             row.returned_at_ms = self.now().unix_ms();
         }
@@ -119,13 +129,13 @@ impl Txn<'_> {
     }
 
     /// Clears the row of a node that is offline or no router, except for a recent failure.
-    fn reset_router(&mut self, id: NodeId, before: &State) {
+    fn reset_router(&mut self, id: NodeId, before: &State, failbacks: &mut Failbacks) {
         let Some(old) = self.state.routers.get(&id).copied() else {
             return;
         };
         // The loss of its replica is not a failure of the router.
         let has_left = before.map_stream(id).is_some_and(|stream| stream.closed_at.is_some());
-        let has_failed = (old.has_failed || has_left) && self.delays_failback(id);
+        let has_failed = (old.has_failed || has_left) && self.delays_failback(id, failbacks);
         let row = RouterRow { node_id: id.0, has_failed, ..RouterRow::default() };
         if !has_failed {
             self.delete::<RouterRow>(id);
@@ -144,8 +154,12 @@ impl Txn<'_> {
         }
     }
 
-    fn delays_failback(&self, id: NodeId) -> bool {
-        self.ctx.level >= LEVEL_0_2 && self.state.has_failback(id)
+    fn delays_failback(&self, id: NodeId, failbacks: &mut Failbacks) -> bool {
+        let mut subnets = self.state.node(id).into_iter().flat_map(|node| node.subnets());
+        self.ctx.level >= LEVEL_0_2
+            && subnets.any(|prefix| {
+                *failbacks.entry(prefix).or_insert_with(|| self.state.has_failback(prefix))
+            })
     }
 
     /// Forgets the failures of the routers in the region of a replica that has returned. Their site

@@ -67,9 +67,7 @@ impl State {
                 txn.put(unrecorded_stream(*id, health.replica));
             }
         }
-        for prefix in subnets {
-            txn.elect(prefix, self.primary_router(prefix));
-        }
+        txn.elect(subnets, self);
         txn.state.into_inner()
     }
 
