@@ -61,7 +61,8 @@ impl Service {
     /// Returns a required port that a host does not serve. A service without ports requires any one.
     pub fn missing_port(&self, advertised: &AdvertisedService) -> Option<&str> {
         let mut required = self.required_ports();
-        let missing = required.find(|port| !is_served(port, &advertised.ports));
+        let served = ports::ServedPorts::of(&advertised.ports);
+        let missing = required.find(|port| !served.contains(port));
         let serves_nothing = self.ports.is_empty() && advertised.ports.is_empty();
         missing.map(String::as_str).or_else(|| serves_nothing.then_some("any port"))
     }
@@ -82,6 +83,8 @@ pub struct Services {
     pub(super) regions: OrdMap<NodeId, ServiceRegion>,
     /// Index of the names of the services by address.
     pub(super) by_address: OrdMap<IpAddr, String>,
+    /// Number of services that refuse each node as a host, if any does.
+    pub(crate) refusals: OrdMap<NodeId, usize>,
 }
 
 impl Services {

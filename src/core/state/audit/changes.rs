@@ -35,7 +35,7 @@ pub(crate) fn describe_changes(
     let users = change.users.iter().copied();
     let nodes = change.nodes.keys().copied();
     let states = (before, after);
-    let mut all = compare("tailnet", &tailnet(before), &tailnet(after))
+    let mut all = tailnet_changes(before, after)
         .into_iter()
         .chain(rows("user", users, (&before.users.rows, &after.users.rows), user))
         .chain(table("API key", states, |state| &state.api_keys, api_key))
@@ -91,7 +91,9 @@ fn rows<'a, K: Clone + Display + Ord, V>(
     (before, after): (&'a Rows<K, V>, &'a Rows<K, V>),
     describe: fn(&V) -> Fields,
 ) -> impl Iterator<Item = AuditChange> + 'a {
-    ids.flat_map(move |id| {
+    let is_written =
+        move |id: &K| before.get(id).map(Arc::as_ptr) != after.get(id).map(Arc::as_ptr);
+    ids.filter(is_written).flat_map(move |id| {
         let of = |table: &Rows<K, V>| table.get(&id).map(|row| describe(row));
         let [old, new] = [before, after].map(|table| of(table).unwrap_or_default());
         compare(&format!("{kind} {id}"), &old, &new)
@@ -127,6 +129,16 @@ fn line(text: &str) -> String {
         line.push_str("...");
     }
     line
+}
+
+fn tailnet_changes(before: &State, after: &State) -> Vec<AuditChange> {
+    // Everything that `tailnet` reads. Most commands change none of it.
+    let is_same = Arc::ptr_eq(&before.overrides, &after.overrides)
+        && Arc::ptr_eq(&before.acme, &after.acme)
+        && std::ptr::eq(before.added_dns_records(), after.added_dns_records())
+        && before.current_policy_version() == after.current_policy_version()
+        && before.requires_device_approval() == after.requires_device_approval();
+    if is_same { Vec::new() } else { compare("tailnet", &tailnet(before), &tailnet(after)) }
 }
 
 fn tailnet(state: &State) -> Fields {
@@ -171,7 +183,11 @@ fn tailnet(state: &State) -> Fields {
     }
     for record in state.added_dns_records() {
         let values = all.entry(format!("DNS record {}", record.name)).or_default();
-        *values = format!("{values} {}", record.value).trim_start().to_owned();
+        if values.is_empty() {
+            values.push_str(record.value.trim_start());
+        } else {
+            values.extend([" ", record.value.as_str()]);
+        }
     }
     all
 }

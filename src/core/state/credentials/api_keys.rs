@@ -97,6 +97,8 @@ impl State {
         if let Some(new) = new {
             self.index.api_key_by_prefix.insert(new.prefix.clone(), *id);
         }
+        let user = |key: &ApiKey| key.user_id;
+        self.index.api_keys_by_user.move_value(old.and_then(user), new.and_then(user), *id);
     }
 
     pub(crate) fn validate_api_key(&self, key: &ApiKey) -> Result<(), RowError> {

@@ -175,10 +175,10 @@ impl State {
 
     /// Returns the sessions, API keys and pre-auth keys that still work, and act as a user.
     pub fn keys_acting_as(&self, user: UserId, now: Timestamp) -> Vec<Entity> {
-        let api_keys = self.api_keys().filter(|key| key.user_id == Some(user));
-        let auth_keys = self.pre_auth_keys().filter(|key| key.user_id == Some(user));
-        let keys = api_keys.map(|key| Entity::ApiKey(key.id));
-        keys.chain(auth_keys.map(|key| Entity::AuthKey(key.id)))
+        let api_keys = self.index.api_keys_by_user.get(user).copied().map(Entity::ApiKey);
+        let auth_keys = self.index.pre_auth_keys_by_user.get(user).copied().map(Entity::AuthKey);
+        api_keys
+            .chain(auth_keys)
             .filter(|entity| self.user_of(entity).is_some() && self.is_active(entity, now))
             .collect()
     }

@@ -124,6 +124,8 @@ impl State {
         if let Some(new) = new {
             self.index.pre_auth_key_by_prefix.insert(new.prefix.clone(), *id);
         }
+        let user = |key: &PreAuthKey| key.user_id;
+        self.index.pre_auth_keys_by_user.move_value(old.and_then(user), new.and_then(user), *id);
     }
 
     pub(crate) fn validate_pre_auth_key(&self, key: &PreAuthKey) -> Result<(), RowError> {

@@ -1,6 +1,7 @@
 //! Admission of clients, for all registration methods: finds the cell of a login in the table of
 //! `logins/rules.rs`, and refuses it or has `admitted.rs` carry it out.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{AddressPools, Refusal, RefusalCode, RegisterMethod, TagGrant};
@@ -251,7 +252,7 @@ impl Txn<'_> {
         }
         let is_withheld = credential.key.is_some_and(|key| key.requests_no_tags);
         let grant = registration.tag_grant.filter(|_| !is_withheld);
-        let granted = grant.map_or(&[][..], |grant| &grant.tags);
+        let granted = BTreeSet::from_iter(grant.into_iter().flat_map(|grant| &grant.tags));
         let refused: Vec<&str> =
             beyond().filter(|tag| !granted.contains(tag)).map(String::as_str).collect();
         if !refused.is_empty() {

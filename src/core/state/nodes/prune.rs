@@ -60,9 +60,7 @@ impl State {
     /// Returns true if an administrator has refused the node, or has refused it as the host of a
     /// service. A deleted node could return as a new one, without that decision.
     fn is_refused(&self, node: &Node) -> bool {
-        let mut services = self.services.iter();
-        node.approval_revoked
-            || services.any(|service| service.decisions.get(&node.id) == Some(&false))
+        node.approval_revoked || self.services.refusals.contains_key(&node.id)
     }
 
     /// Returns true if the leader must propose `ObserveNodes`.

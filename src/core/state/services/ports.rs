@@ -51,14 +51,27 @@ pub(crate) fn check_ports(ports: &[String]) -> Result<(), FieldError> {
 
 /// Returns true if one of the advertised ranges contains the required one.
 pub fn is_served(required: &str, advertised: &[String]) -> bool {
-    let Some(required) = parse(required) else {
-        return false;
-    };
-    advertised.iter().filter_map(|text| parse(text)).any(|range| {
-        (range.protocol.is_none() || range.protocol == required.protocol)
-            && range.first <= required.first
-            && required.last <= range.last
-    })
+    ServedPorts::of(advertised).contains(required)
+}
+
+/// Parsed ports that a host advertises.
+pub(super) struct ServedPorts<'a>(Vec<Ports<'a>>);
+
+impl<'a> ServedPorts<'a> {
+    pub(super) fn of(advertised: &'a [String]) -> Self {
+        Self(advertised.iter().filter_map(|text| parse(text)).collect())
+    }
+
+    pub(super) fn contains(&self, required: &str) -> bool {
+        let Some(required) = parse(required) else {
+            return false;
+        };
+        self.0.iter().any(|range| {
+            range.first <= required.first
+                && required.last <= range.last
+                && (range.protocol.is_none() || range.protocol == required.protocol)
+        })
+    }
 }
 
 #[cfg(test)]

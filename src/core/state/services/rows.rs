@@ -101,6 +101,14 @@ impl State {
         for address in new.iter().flat_map(|service| &service.addresses) {
             self.services.by_address.insert(*address, name.to_owned());
         }
+        for id in refused_only_by(new, old) {
+            *self.services.refusals.entry(id).or_default() += 1;
+        }
+        for id in refused_only_by(old, new) {
+            if let Some(count @ 2..) = self.services.refusals.remove(&id) {
+                self.services.refusals.insert(id, count - 1);
+            }
+        }
     }
 
     pub(crate) fn validate_service(&self, service: &Service) -> Result<(), RowError> {
@@ -114,4 +122,13 @@ impl State {
     pub(crate) fn validate_service_region(&self, row: &ServiceRegion) -> Result<(), RowError> {
         self.require_node(row.node_id)
     }
+}
+
+/// Returns the hosts that one version of a service refuses and the other does not.
+fn refused_only_by(one: Option<&Service>, other: Option<&Service>) -> Vec<NodeId> {
+    let decisions = one.into_iter().flat_map(|service| &service.decisions);
+    decisions
+        .filter_map(|(id, approved)| (!approved).then_some(*id))
+        .filter(|id| other.and_then(|service| service.decisions.get(id)) != Some(&false))
+        .collect()
 }

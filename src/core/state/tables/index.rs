@@ -94,6 +94,8 @@ pub(crate) struct Index {
     pub(crate) label_numbers: LabelNumbers,
     pub(crate) pre_auth_key_by_prefix: OrdMap<String, u64>,
     pub(crate) api_key_by_prefix: OrdMap<String, u64>,
+    pub(crate) pre_auth_keys_by_user: OrdMultimap<UserId, u64>,
+    pub(crate) api_keys_by_user: OrdMultimap<UserId, u64>,
     pub(crate) oauth_tokens_by_client: OrdMultimap<String, String>,
     pub(crate) logins_by_age: OrdSet<(Timestamp, String)>,
     pub(crate) logins_by_machine: OrdMultimap<MachineKey, (Timestamp, String)>,

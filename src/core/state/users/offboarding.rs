@@ -75,14 +75,15 @@ impl Txn<'_> {
             by: SuspendedBy::Admin.into(),
             suspended: true,
         })?;
+        let choices = Choices::of(op);
         let mut kept = BTreeSet::new();
         let mut revoked = Vec::new();
         for leftover in leftovers {
             let entity = leftover.entity;
             let is_covered = leftover.through.is_some_and(|client| kept.contains(&client));
             let has_choice = !leftover.is_personal && self.state.is_active(&entity, self.now());
-            let is_named = op.end.contains(&entity.to_string());
-            match is_kept(op, &entity, self.state.kind_of_leftover(&entity)) {
+            let is_named = choices.end.contains(entity.to_string().as_str());
+            match is_kept(&choices, &entity, self.state.kind_of_leftover(&entity)) {
                 _ if is_covered && !is_named && !leftover.is_personal => {}
                 Some(true) if has_choice => {
                     self.hand_over(&entity, op.successor_id);
@@ -189,20 +190,35 @@ impl Txn<'_> {
     }
 }
 
+/// Lists of an [`OffboardUser`], as sets.
+struct Choices<'a> {
+    end: BTreeSet<&'a str>,
+    hand_over: BTreeSet<&'a str>,
+}
+
+impl<'a> Choices<'a> {
+    fn of(op: &'a OffboardUser) -> Self {
+        Self {
+            end: op.end.iter().map(String::as_str).collect(),
+            hand_over: op.hand_over.iter().map(String::as_str).collect(),
+        }
+    }
+}
+
 /// Returns true if the entity is handed over, and false if it is revoked; `None` without a
 /// decision.
 ///
 /// A node of another user can be the off-boarded user's own machine, or that user's laptop. If
 /// other nodes or approvals are handed over by their kind, it needs a decision of its own.
-fn is_kept(op: &OffboardUser, entity: &Entity, kind: &str) -> Option<bool> {
+fn is_kept(choices: &Choices<'_>, entity: &Entity, kind: &str) -> Option<bool> {
     let mut texts = vec![entity.to_string(), kind.to_owned()];
-    let needs_own = kind == USER_NODE && op.hand_over.iter().any(|listed| listed == entity.kind());
+    let needs_own = kind == USER_NODE && choices.hand_over.contains(entity.kind());
     if !needs_own {
         texts.extend([entity.kind().to_owned(), ALL.to_owned()]);
     }
     texts.iter().find_map(|text| {
-        let is_kept = op.hand_over.contains(text);
-        (is_kept || op.end.contains(text)).then_some(is_kept)
+        let is_kept = choices.hand_over.contains(text.as_str());
+        (is_kept || choices.end.contains(text.as_str())).then_some(is_kept)
     })
 }
 

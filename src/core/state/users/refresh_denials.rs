@@ -56,8 +56,10 @@ impl Txn<'_> {
         };
         let now = self.now();
         let valid = self.state.nodes_by_user(id).filter(|node| !node.is_expired(now));
-        for node in valid.cloned().collect::<Vec<_>>() {
-            row.ended_keys.retain(|key| key.node_id != node.id.0);
+        let nodes = Vec::from_iter(valid.cloned());
+        row.ended_keys
+            .retain(|key| nodes.binary_search_by_key(&key.node_id, |node| node.id.0).is_err());
+        for node in nodes {
             row.ended_keys.push(EndedNodeKey {
                 node_id: node.id.0,
                 ended_at_ms: now.unix_ms(),

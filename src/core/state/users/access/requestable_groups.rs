@@ -1,5 +1,6 @@
 //! Declarations of the groups for which users can ask.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hydrascale_proto::state::v1::{
@@ -28,7 +29,8 @@ impl Txn<'_> {
         if groups.len() > GROUPS_MAX {
             return Err(invalid(reason::too_many_requestable_groups(GROUPS_MAX)));
         }
-        let is_requestable = |name: &&String| groups.iter().any(|other| other.name == **name);
+        let requestable = BTreeSet::from_iter(groups.iter().map(|group| group.name.clone()));
+        let is_requestable = |name: &&String| requestable.contains(*name);
         if let Some(name) = groups.iter().flat_map(selectors).find(is_requestable) {
             return Err(invalid(reason::requestable_group_as_selector(name)));
         }
