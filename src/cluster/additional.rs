@@ -22,8 +22,8 @@ use super::view::Applied;
 /// Maximum number of entries of all additional tailnets in flight. Each tailnet has a limited number
 /// of entries waiting for one of these places, so tailnets take turns.
 const IN_FLIGHT_MAX: usize = 64;
-/// Maximum number of tailnets whose deadlines one round processes.
-const TICKS_MAX: usize = 1024;
+/// Maximum number of ticks that are proposed at once, because other entries wait behind them.
+const TICKS_MAX: usize = 64;
 
 /// Part of the first tailnet's handle.
 pub(super) struct Additional {
@@ -70,14 +70,20 @@ impl Cluster {
         )
     }
 
-    /// Proposes a `Tick` in each additional tailnet whose deadline has passed. The next call
-    /// repeats those that fail.
-    pub(super) async fn tick_additional(&self) {
-        let due = Vec::from_iter(self.tailnets().due(self.now()).take(TICKS_MAX));
+    /// Proposes a `Tick` in each additional tailnet whose deadline has passed. Returns false if one
+    /// fails; the next call repeats it.
+    pub(super) async fn tick_additional(&self) -> bool {
+        let due = Vec::from_iter(self.tailnets().due(self.now()));
         let op = Some(pb::Tick {}.into());
         let tick = Bytes::from(pb::Command { op }.encode_to_vec());
         let logs = Vec::from_iter(due.into_iter().filter_map(|id| self.log_of(id)));
-        join_all(logs.iter().map(|log| log.propose(tick.clone(), FEATURE_LEVELS.min))).await;
+        for chunk in logs.chunks(TICKS_MAX) {
+            let proposals = chunk.iter().map(|log| log.propose(tick.clone(), FEATURE_LEVELS.min));
+            if join_all(proposals).await.iter().any(Result::is_err) {
+                return false;
+            }
+        }
+        true
     }
 
     fn log_of(&self, id: TailnetId) -> Option<TailnetLog> {

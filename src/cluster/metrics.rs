@@ -16,6 +16,10 @@ pub enum Limit {
     QueueWait,
     /// `COMMAND_BYTES_MAX`
     CommandBytes,
+    /// `ENTRY_STEPS`: the proposal moved to a later entry
+    EntrySteps,
+    /// `OPERATION_STEPS_MAX`
+    OperationSteps,
     /// `DETAILS_PER_ACTION_MAX` or `DETAILS_MAX` of the audit log
     AuditDetails,
     /// `VERIFICATION_WAIT_MAX` of imported credentials

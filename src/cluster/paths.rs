@@ -212,8 +212,10 @@ impl PathReports {
         }
         let reports = batch.iter().map(|report| report.to_proto()).collect();
         match proposals.propose(pb::StorePaths { reports }.into()).await {
-            Ok(_) | Err(ProposeError::Refused(_)) => {
-                self.update(|table, context| table.handle_outcome(context, &batch));
+            result @ (Ok(_) | Err(ProposeError::Refused(_))) => {
+                let left = result.map_or(0, |done| done.id as usize);
+                let handled = &batch[..batch.len().saturating_sub(left)];
+                self.update(|table, context| table.handle_outcome(context, handled));
             }
             Err(ProposeError::Unavailable { .. } | ProposeError::Unknown { .. }) => {
                 proposals.metrics().soft_retry();

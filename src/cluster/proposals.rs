@@ -15,7 +15,9 @@ use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::outcome;
 use hydrascale_raft::{COMMAND_BYTES_MAX, FEATURE_LEVELS};
-use hydrascale_state::{Queue, decode_outcome, required_level};
+use hydrascale_state::{
+    Queue, decode_outcome, is_entry_full, is_operation_too_large, required_level,
+};
 use prost::Message;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
@@ -369,29 +371,43 @@ fn span_of(batch: &[QueuedProposal]) -> Span {
     span
 }
 
+/// Sends a batch. The operations that an entry had no budget for follow in another entry, which
+/// queues behind the entries of other tailnets.
 async fn send(consensus: &dyn Consensus, batch: Vec<QueuedProposal>, metrics: &ClusterMetrics) {
-    let (ops, answers): (Vec<Op>, Vec<_>) = batch
-        .into_iter()
-        .map(|queued| {
-            let name = inner_op(&queued.op).name();
-            (queued.op, (name, queued.done))
-        })
-        .unzip();
-    let command = into_command(ops);
-    let level = command.op.as_ref().map_or(FEATURE_LEVELS.min, required_level);
-    let outcome = match consensus.propose(Bytes::from(command.encode_to_vec()), level).await {
-        Ok(bytes) => decode_outcome(bytes).map_err(|error| ProposeError::Unknown {
-            reason: format!("cannot decode the outcome: {error}"),
-        }),
-        Err(error) => Err(error),
-    };
-    let mut outcomes = split(outcome, answers.len()).into_iter();
-    for (name, answer) in answers {
-        let result = outcomes.next().unwrap_or_else(no_result);
-        metrics.command_ended(name, result.as_ref().err());
-        // The caller may have stopped waiting.
-        let _ = answer.send(result);
+    let (mut ops, mut answers): (Vec<Op>, Vec<_>) =
+        batch.into_iter().map(|queued| (queued.op, queued.done)).unzip();
+    while !ops.is_empty() {
+        let command = into_command(std::mem::take(&mut ops));
+        let mut outcomes = split(commit(consensus, &command).await, answers.len()).into_iter();
+        for (op, answer) in into_ops(command, answers.len()).zip(std::mem::take(&mut answers)) {
+            let result = outcomes.next().unwrap_or_else(no_result);
+            if let Err(ProposeError::Refused(refusal)) = &result {
+                if is_entry_full(refusal) {
+                    metrics.limit_hit(Limit::EntrySteps);
+                    ops.push(op);
+                    answers.push(answer);
+                    continue;
+                }
+                if is_operation_too_large(refusal) {
+                    metrics.limit_hit(Limit::OperationSteps);
+                }
+            }
+            metrics.command_ended(inner_op(&op).name(), result.as_ref().err());
+            // The caller may have stopped waiting.
+            let _ = answer.send(result);
+        }
     }
+}
+
+async fn commit(
+    consensus: &dyn Consensus,
+    command: &pb::Command,
+) -> Result<pb::Outcome, ProposeError> {
+    let level = command.op.as_ref().map_or(FEATURE_LEVELS.min, required_level);
+    let outcome = consensus.propose(Bytes::from(command.encode_to_vec()), level).await?;
+    decode_outcome(outcome).map_err(|error| ProposeError::Unknown {
+        reason: format!("cannot decode the outcome: {error}"),
+    })
 }
 
 /// Returns the operation inside an audited one, and any other operation itself.
@@ -410,6 +426,15 @@ fn into_command(mut ops: Vec<Op>) -> pb::Command {
     }
     let commands = ops.into_iter().map(|op| pb::Command { op: Some(op) }).collect();
     pb::Command { op: Some(Op::Batch(pb::Batch { commands })) }
+}
+
+/// Reverses [`into_command`] for this number of operations.
+fn into_ops(command: pb::Command, count: usize) -> impl Iterator<Item = Op> {
+    let (only, batched) = match command.op {
+        Some(Op::Batch(batch)) if count > 1 => (None, batch.commands),
+        op => (op, Vec::new()),
+    };
+    only.into_iter().chain(batched.into_iter().filter_map(|inner| inner.op))
 }
 
 /// Splits an outcome into one result per proposer.

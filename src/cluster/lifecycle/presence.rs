@@ -10,13 +10,15 @@ use hydrascale_raft::Status;
 use hydrascale_runtime::timers::ticks;
 use hydrascale_types::ReplicaId;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::error::ProposeError;
 use crate::handle::Cluster;
 
 /// Interval of the leader's checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// Shortest pause between two rounds of ticks.
+const ROUND_PAUSE_MIN: Duration = Duration::from_millis(10);
 /// Time of an outage after which a replica is declared dead, times the timing multiplier. Its
 /// nodes remain online for the rest of the grace period.
 const DOWN_AFTER: Duration = Duration::from_secs(10);
@@ -31,7 +33,10 @@ const RETURN_GRACE: Duration = Duration::from_secs(5);
 pub fn spawn_presence(cluster: Cluster, timing_multiplier: u32, tasks: &mut JoinSet<()>) {
     tasks.spawn(record_history(cluster.clone(), timing_multiplier));
     tasks.spawn(async move {
-        cluster.while_leading("presence", || run(&cluster, down_after(timing_multiplier))).await;
+        let lead = || async {
+            tokio::join!(run(&cluster, down_after(timing_multiplier)), run_ticks(&cluster));
+        };
+        cluster.while_leading("presence", lead).await;
     });
 }
 
@@ -56,11 +61,36 @@ async fn run(cluster: &Cluster, down_after: Duration) {
                 declare_down(cluster, id, silence).await;
             }
         }
-        if cluster.state().next_deadline().is_some_and(|deadline| deadline <= cluster.now()) {
-            log_failure("tick", cluster.propose(Op::Tick(pb::Tick {})).await.map(drop));
-        }
-        cluster.tick_additional().await;
     }
+}
+
+/// Proposes ticks in rounds, one for each tailnet that has work due. Rounds follow each other quickly
+/// while they leave work behind.
+async fn run_ticks(cluster: &Cluster) {
+    let mut ticks = ticks(CHECK_INTERVAL);
+    loop {
+        ticks.tick().await;
+        let mut started = Instant::now();
+        while tick_round(cluster).await {
+            // Leaves the log to other commands for as long as the round has used it.
+            sleep(started.elapsed().clamp(ROUND_PAUSE_MIN, CHECK_INTERVAL)).await;
+            started = Instant::now();
+        }
+    }
+}
+
+/// Returns true if the ticks have committed, and have not finished the work that was due.
+async fn tick_round(cluster: &Cluster) -> bool {
+    let now = cluster.now();
+    let is_first_due = || cluster.state().next_deadline().is_some_and(|deadline| deadline <= now);
+    let mut has_committed = true;
+    if is_first_due() {
+        let result = cluster.propose(Op::Tick(pb::Tick {})).await.map(drop);
+        has_committed = result.is_ok();
+        log_failure("tick", result);
+    }
+    has_committed &= cluster.tick_additional().await;
+    has_committed && (is_first_due() || cluster.tailnets().due(now).next().is_some())
 }
 
 fn down_after(timing_multiplier: u32) -> Duration {

@@ -13,6 +13,7 @@ pub(crate) mod commands;
 pub(crate) mod precondition;
 pub(crate) mod result;
 pub(crate) mod txn;
+pub(crate) mod work;
 
 use hydrascale_machine::{FEATURE_LEVELS, RowWrite};
 use hydrascale_proto::state::v1::caller::Credential;
@@ -29,6 +30,7 @@ pub use self::txn::ApplyContext;
 use hydrascale_types::{NodeKey, Timestamp};
 
 use self::txn::Txn;
+use self::work::Work;
 use super::{Change, State};
 use crate::reason;
 
@@ -85,6 +87,8 @@ impl State {
         txn.process_deadlines();
         txn.elect_primaries(self);
         txn.queue_events(self, "");
+        // A backlog of deadlines must not keep the command from running.
+        txn.work = Work::new(ctx.level);
         let result = match &command.op {
             Some(Op::Batch(batch)) => outcome::Result::Batch(txn.batch(&batch.commands)),
             Some(op) => txn.run(op, 0),
@@ -183,7 +187,7 @@ impl Txn<'_> {
         if self.state.tailnet.is_none() && Phase::of(op) != Phase::Always {
             return Err(refuse(RefusalCode::Precondition, reason::tailnet_not_initialised()));
         }
-        self.call_handler(op)
+        self.call_metered(op)
     }
 
     /// Does nothing: every command processes the deadlines that are due.

@@ -38,6 +38,7 @@ pub use hydrascale_proto::state::v1::dependency::Part;
 pub use hydrascale_proto::state::v1::{RefreshDenial, RegisterMethod, SuspendedBy, UserRole};
 
 pub use self::apply::precondition::state_changed;
+pub use self::apply::work::{is_entry_full, is_operation_too_large};
 pub use self::apply::{
     Applied, ApplyContext, ApplyError, Queue, decode_outcome, encode_outcome, is_policy_changed,
     login_not_found, required_level,

@@ -121,6 +121,7 @@ hydrascale_machine::reasons! {
     entity_invalid()
         "invalid id of a credential: write a kind and an id, such as api-key:3, auth-key:7 or \
          client:0123456789ab";
+    entry_full() "the log entry has used its entry_steps budget: try again";
     federated_claim_invalid(name)
         "invalid claim rule {name:?}: names must be unique, sorted, and not iss, aud or sub";
     federated_field_empty(field) "{field} of a federated identity must not be empty";
@@ -303,6 +304,9 @@ hydrascale_machine::reasons! {
     object_ids_exhausted(end)
         "in a cluster with several tailnets, the ids of this tailnet's users and nodes must stay \
          below {end}";
+    operation_too_large(operation, budget, usage, limit)
+        "{operation} exceeds the {budget} budget: usage {usage}, limit {limit}; change fewer \
+         objects at once";
     owner_suspended() "this device belongs to a suspended user: ask an administrator";
     pepper_invalid(length) "secret_pepper has {length} bytes instead of 32";
     person_needed() "only a person can ask for access: sign in with `hydrascale login`";

@@ -17,6 +17,7 @@ pub(super) mod oauth;
 pub mod op;
 #[cfg(test)]
 mod own;
+mod routers;
 #[cfg(test)]
 pub(super) mod scim;
 mod steps;
@@ -35,6 +36,7 @@ use hydrascale_types::Timestamp;
 pub use self::builder::Builder;
 #[cfg(test)]
 pub(super) use self::own::{Key, registration, replica};
+pub use self::routers::large_router;
 pub use self::values::{
     NOISE_KEY, PEPPER, START, auth_key, endpoints, hostinfo, init, key, login, node, proof_of,
     registration_with, settings,

@@ -2,12 +2,16 @@
 //!
 //! After a savepoint every change of a map copies a path of its tree. The operations that come in
 //! storms therefore share one savepoint if they can.
+//!
+//! When the entry has spent its budget, the remaining operations are left to their proposer, which
+//! sends them again. The first operation always runs.
 
 use hydrascale_proto::state::v1::{Batch, BatchOutcome, Command, Outcome, outcome};
 
 use super::commands::SavepointUse;
 use super::result::{OpResult, invalid};
 use super::txn::Txn;
+use super::work::{Work, entry_full};
 use crate::{State, reason};
 
 impl Txn<'_> {
@@ -20,6 +24,7 @@ impl Txn<'_> {
             }
             None => {
                 self.roll_back(savepoint);
+                self.work = Work::new(self.ctx.level);
                 self.run_separately(commands)
             }
         };
@@ -33,7 +38,10 @@ impl Txn<'_> {
 
     fn run_separately(&mut self, commands: &[Command]) -> Vec<Outcome> {
         let run = |(position, command): (u32, &Command)| Outcome {
-            result: command.op.as_ref().map(|op| self.run(op, position)),
+            result: command.op.as_ref().map(|op| match self.work.is_spent() {
+                true => outcome::Result::Refusal(entry_full()),
+                false => self.run(op, position),
+            }),
         };
         (0..).zip(commands).map(run).collect()
     }
@@ -49,6 +57,9 @@ impl Txn<'_> {
         for (position, command) in (0..).zip(commands) {
             let op =
                 command.op.as_ref().filter(|op| SavepointUse::of(op) == SavepointUse::Shared)?;
+            if self.work.is_spent() {
+                return None;
+            }
             let done = self.dispatch_in_bounds(op, position).ok()?;
             self.process_deadlines();
             outcomes.push(Outcome { result: Some(outcome::Result::Done(done)) });

@@ -10,11 +10,12 @@ mod tests;
 
 use hydrascale_proto::state::v1::caller::Credential;
 use hydrascale_proto::state::v1::dependency::Part;
-use hydrascale_proto::state::v1::{Dependency, Precondition, Refusal, RefusalCode};
+use hydrascale_proto::state::v1::{Dependency, Precondition, Refusal, RefusalCode, Section};
 
 pub(crate) use self::digest::Digest;
 use super::result::refuse;
 use super::txn::Txn;
+use super::work::ITEM_STEPS;
 use crate::{State, reason};
 
 impl State {
@@ -35,6 +36,7 @@ impl Txn<'_> {
         caller: Option<&Credential>,
         precondition: Option<&Precondition>,
     ) -> Result<(), Refusal> {
+        self.count_dependencies(precondition);
         let Some(Precondition { dependencies, digest, follows_index }) = precondition else {
             return Ok(());
         };
@@ -46,6 +48,24 @@ impl Txn<'_> {
             return Ok(());
         }
         Err(state_changed())
+    }
+
+    fn count_dependencies(&self, precondition: Option<&Precondition>) {
+        for dependency in precondition.into_iter().flat_map(|known| &known.dependencies) {
+            self.work.add(match dependency.part {
+                Some(Part::Section(section)) if section == i32::from(Section::Hosts) => {
+                    (self.state.nodes.len() + self.state.index.nodes_by_approved_route.len())
+                        * ITEM_STEPS
+                }
+                Some(Part::Section(section)) if section == i32::from(Section::Users) => {
+                    self.state.users.rows.len() * ITEM_STEPS
+                }
+                Some(Part::Email(_) | Part::Account(_) | Part::ScimMembers(_)) => {
+                    self.state.users.rows.len()
+                }
+                _ => ITEM_STEPS,
+            });
+        }
     }
 }
 

@@ -12,6 +12,7 @@ use hydrascale_types::{NodeId, NodeKey, RegionId, Timestamp, UserId};
 
 use self::write::TxnState;
 use super::result::refuse;
+use super::work::{ROW_STEPS, Work};
 use crate::lock::state::NodeLock;
 use crate::rights::Rights;
 use crate::rights::caller::Caller;
@@ -46,6 +47,7 @@ pub(crate) struct Txn<'a> {
     /// three times.
     stored_tailnet: Option<Arc<Tailnet>>,
     pub(crate) change: Change,
+    pub(crate) work: Work,
     /// Caller of the operation in progress, if it comes from the API.
     pub(crate) caller: Option<Caller>,
     /// Returns true for the key of a node of another tailnet.
@@ -72,6 +74,7 @@ impl<'a> Txn<'a> {
             set_time: None,
             writes: Vec::new(),
             change: Change::default(),
+            work: Work::new(ctx.level),
             caller: None,
             is_foreign: &|_| false,
             has_foreign_key: false,
@@ -214,6 +217,7 @@ impl<'a> Txn<'a> {
             return;
         }
         let id = node.id;
+        self.work.add(node.route_steps().max(old.as_deref().map_or(0, Node::route_steps)));
         self.reserve_names_of_node(old.as_deref(), Some(&node));
         let loses_approval = old.as_ref().is_some_and(|old| {
             old.approved_routes != node.approved_routes
@@ -244,6 +248,8 @@ impl<'a> Txn<'a> {
     pub(crate) fn delete_node_row(&mut self, node: &Node) {
         let id = node.id;
         self.touch(|| Entity::Node(id));
+        // The events are queued later, when it is too late to stop.
+        self.work.add(node.route_steps() + self.state.webhooks.rows.len() * ROW_STEPS);
         self.reserve_names_of_node(Some(node), None);
         self.delete_ssh_logins_from(id);
         self.delete_ssh_checks(|check| check.dst == id);
@@ -265,6 +271,7 @@ impl<'a> Txn<'a> {
     }
 
     fn delete_ssh_checks(&mut self, is_due: impl Fn(&SshCheck) -> bool) {
+        self.work.add(self.state.ssh_checks.len());
         let checks = self.state.ssh_checks().filter(|check| is_due(check));
         let ids: Vec<String> = checks.map(|check| check.auth_id.clone()).collect();
         for auth_id in ids {
@@ -294,6 +301,7 @@ impl<'a> Txn<'a> {
     /// Deletes the checks and approvals of SSH logins to this node.
     fn delete_ssh_logins_to(&mut self, dst: NodeId) {
         self.delete_ssh_checks(|check| check.dst == dst);
+        self.work.add(self.state.ssh_approvals.len());
         let approved = self.state.ssh_approvals.keys();
         let own = approved.filter(|login| login.dst == dst);
         let logins: Vec<SshLogin> = own.cloned().collect();
@@ -329,6 +337,7 @@ impl<'a> Txn<'a> {
     }
 
     pub(crate) fn announce_key_expiry(&mut self, id: NodeId) {
+        self.count_routes(id);
         self.change.node(id, NodeChange::EXPIRY);
     }
 

@@ -48,6 +48,9 @@ impl Txn<'_> {
         {
             entry.target = format!("{kind} {}", result.id);
         }
+        if self.change.keys {
+            self.work.add((before.api_keys.len() + before.pre_auth_keys.len()) / 4);
+        }
         let (changes, has_more_changes) = describe_changes(before, &self.state, &self.change);
         let record = AuditRow { changes, has_more_changes, is_of_joins, ..AuditRow::default() };
         self.append_record(entry, record)?;

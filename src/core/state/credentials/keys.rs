@@ -248,6 +248,7 @@ impl Txn<'_> {
     }
 
     pub(crate) fn delete_api_keys(&mut self, is_due: impl Fn(&ApiKey) -> bool) {
+        self.work.add(self.state.api_keys.len());
         for key in self.state.api_keys.clone().values().filter(|key| is_due(key)) {
             self.delete::<ApiKey>(key.id);
         }

@@ -15,12 +15,15 @@ use crate::{Node, PendingLogin, SshApproval, SshCheck};
 const MAX_DEADLINES: usize = 1000;
 
 impl Txn<'_> {
-    /// Processes the deadlines that are due, in order of time.
+    /// Processes the deadlines that are due, in order of time, while the entry has budget left.
     pub(crate) fn process_deadlines(&mut self) {
         for _ in 0..MAX_DEADLINES {
             let Some(deadline) = self.state.index.deadlines.first(self.now()) else {
                 return;
             };
+            if self.work.is_spent() {
+                return;
+            }
             match deadline {
                 Deadline::Login(auth_id) => self.delete::<PendingLogin>(auth_id),
                 Deadline::MapStream(id) => self.go_offline(id),
@@ -44,6 +47,7 @@ impl Txn<'_> {
     fn go_offline(&mut self, id: NodeId) {
         let stream = self.state.map_stream(id).copied();
         let ended = stream.and_then(|stream| self.state.map_stream_end(&stream)).map(|end| end.at);
+        self.count_routes(id);
         self.delete_map_stream(id);
         if let Some(node) = self.state.node(id).cloned() {
             let last_seen = node.last_seen.max(ended);
@@ -191,7 +195,7 @@ mod tests {
                 })),
             }
         });
-        net.ok(hydrascale_proto::state::v1::Batch { commands: commands.collect() });
+        net.apply_all(commands.collect());
         assert_eq!(net.state.node_count(), users);
         net.pass(120_000);
         let applied = net.ok(Tick {});

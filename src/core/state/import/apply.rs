@@ -28,6 +28,7 @@ pub const IMPORTED_ID_MAX: u64 = NodeId::MAX.0 / 2;
 impl Txn<'_> {
     pub(crate) fn import_rows(&mut self, op: &ImportRows) -> OpResult {
         for step in &op.steps {
+            self.work.check()?;
             self.import_step(step)?;
         }
         Ok(done(0))

@@ -71,6 +71,8 @@ impl Txn<'_> {
         for bytes in &op.updates {
             let update = Update::decode(bytes)?;
             let chain = self.state.lock.enabled().ok_or_else(not_enabled)?;
+            self.work.add(chain.updates().len());
+            self.work.check()?;
             if chain.contains(update.hash()) {
                 continue;
             }
@@ -80,6 +82,7 @@ impl Txn<'_> {
             self.push_lock_update(update)?;
         }
         let new = self.state.lock.enabled().ok_or_else(not_enabled)?;
+        self.count_node_pass();
         let nodes = self.state.lock.nodes.values();
         self.change.signatures |= nodes
             .filter_map(|node| Some(node.signature.as_ref()?.signer()))
@@ -137,6 +140,7 @@ impl Txn<'_> {
 
     fn delete_chain_and_signatures(&mut self) {
         self.delete_lock_chain();
+        self.count_node_pass();
         for (id, _) in self.state.lock.nodes.clone() {
             self.put_signature(id, None);
         }

@@ -36,6 +36,7 @@ impl Txn<'_> {
     ) -> Result<NodeId, Refusal> {
         self.check_node_limits(node, admission.user_id, admission.credential.key)?;
         let is_gained = |tag: &&String| node.is_none_or(|node| !node.tags.contains(tag));
+        self.work.add(admission.tags.len() * self.state.retired_tags().len());
         let mut gained = admission.tags.iter().filter(is_gained);
         if let Some(tag) = gained.find(|tag| self.state.retired_tags().contains(tag)) {
             return Err(refuse(RefusalCode::Precondition, reason::tag_retired(tag)));
@@ -77,6 +78,9 @@ impl Txn<'_> {
             return full(reason::user_node_limit(max));
         }
         let max = settings.nodes_per_key_max;
+        if max != 0 {
+            self.work.add(self.state.nodes.len());
+        }
         let has_key = |node: &Node| node.pre_auth_key_id == key.map(|key| key.id);
         if key.is_some()
             && !node.is_some_and(has_key)

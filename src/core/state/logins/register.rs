@@ -10,6 +10,7 @@ use hydrascale_types::NodeId;
 use super::admit::{Credential, Registration, machine_mismatch, read_keys};
 use crate::apply::result::{OpResult, done, invalid, refuse};
 use crate::apply::txn::Txn;
+use crate::apply::work::ITEM_STEPS;
 use crate::secret::same_hash;
 use crate::tables::convert::timestamp;
 use crate::{Node, PreAuthKey, reason};
@@ -32,6 +33,7 @@ impl Txn<'_> {
             return Err(invalid(reason::requested_expiry_in_past()));
         }
         let before = Vec::from_iter(self.state.nodes_by_machine(machine_key).cloned());
+        self.work.add(before.len() * ITEM_STEPS);
         let node = match op.auth_key.as_ref().map(|proof| self.proven_key(proof)) {
             Some(Ok(key)) => self.register_with_key(&registration, &key),
             Some(Err(refusal)) if !self.is_known(&registration) => Err(refusal),

@@ -30,7 +30,11 @@ impl Txn<'_> {
         }
         let usable = |range: &Ipv4Net| Some((*range, Pool::v4(prefix).within(*range)?));
         let found = own.iter().filter_map(usable).find_map(|(range, pool)| {
-            let first = pool.random(entropy, &self.state.index.node_by_ip)?;
+            self.work.check().ok()?;
+            let Some(first) = pool.random(entropy, &self.state.index.node_by_ip) else {
+                self.work.add(usize::try_from(pool.size()).unwrap_or(usize::MAX));
+                return None;
+            };
             self.skip_pools(range, pool, first, &others)
         });
         let reason = || match own.iter().find_map(usable) {
@@ -71,6 +75,7 @@ impl Txn<'_> {
         pools: &[Ipv4Net],
     ) -> Option<Ipv4Addr> {
         let gap = |ip: IpAddr| {
+            self.work.add(pools.len());
             let inside = pools.iter().filter(|pool| range.contains(*pool) && **pool != range);
             let pool = inside.map(|pool| IpNet::V4(*pool)).find(|pool| pool.contains(&ip));
             // With a pool of one address, the policy gives that very address to the node's owner.

@@ -10,6 +10,7 @@ use ipnet::IpNet;
 use super::allocate::Pool;
 use crate::apply::result::{OpResult, done, invalid, refuse};
 use crate::apply::txn::Txn;
+use crate::apply::work::ITEM_STEPS;
 use crate::{Approval, reason};
 
 /// Order in which free addresses are allocated.
@@ -125,6 +126,8 @@ impl Txn<'_> {
                 if !skipped.insert(range) {
                     return None;
                 }
+                self.work.add(ITEM_STEPS);
+                self.work.check().ok()?;
                 candidate = pool.after(Some(range.broadcast()), &self.state.index.node_by_ip)?;
             }
             Some(candidate)

@@ -12,6 +12,7 @@ use crate::{Approval, Entity, Name, Node, names, reason};
 
 impl Txn<'_> {
     pub(crate) fn existing_node(&self, id: NodeId) -> Result<Node, Refusal> {
+        self.work.check()?;
         let missing = || refuse(RefusalCode::NotFound, reason::node_not_found(id));
         self.state.node(id).map(|node| (**node).clone()).ok_or_else(missing)
     }

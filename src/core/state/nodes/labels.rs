@@ -6,6 +6,7 @@ use hydrascale_proto::state::v1::Refusal;
 
 use crate::apply::result::invalid;
 use crate::apply::txn::Txn;
+use crate::apply::work::ITEM_STEPS;
 use crate::{Name, Node, names};
 
 impl Txn<'_> {
@@ -14,6 +15,7 @@ impl Txn<'_> {
     pub(crate) fn free_label(&self, hostname: &str, device_model: &str, node: &Node) -> String {
         let own = Some(node.given_name.as_str());
         let is_taken = |label: &str| {
+            self.work.add(ITEM_STEPS);
             let is_used = Some(label) != own && self.state.node_by_given_name(label).is_some();
             let name = Name::Host(label.to_owned());
             let is_kept = |old: &Arc<Node>| old.given_name == label && node.has_owner_of(old);

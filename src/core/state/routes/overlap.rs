@@ -129,7 +129,8 @@ impl State {
         routes.flat_map(|route| self.routers_of(route)).collect()
     }
 
-    /// Returns the active subnet routes that contain an address which a node has got or lost.
+    /// Returns the active subnet routes that contain an address which a node or a service has
+    /// gained or lost.
     fn subnets_around_moved_addresses(&self, before: &Self, change: &Change) -> BTreeSet<IpNet> {
         let routers = &self.index.routers_by_subnet;
         if routers.len() == 0 {

@@ -229,6 +229,7 @@ impl Txn<'_> {
     fn delete_decisions(&mut self, id: NodeId, is_due: fn(bool) -> bool) {
         let is_decided =
             |service: &&Arc<Service>| service.decisions.get(&id).copied().is_some_and(is_due);
+        self.work.add(self.state.services.rows.len());
         let decided = self.state.services.iter().filter(is_decided);
         for mut service in Vec::from_iter(decided.map(|service| Service::clone(service))) {
             service.decisions.remove(&id);

@@ -90,11 +90,25 @@ impl Tailnet {
         assert_eq!(loaded, self.state, "rows rebuild the state");
         if is_refused(applied) {
             // Every command first processes the deadlines that are due.
-            let op = Some(op::tick());
+            let op = Some(v1::Batch::default().into());
             before.apply(&ctx, &Command { op }).unwrap();
             assert_eq!(self.state, before, "a refusal changes nothing");
         }
         self.history.log.push((ctx, command));
+    }
+
+    /// Applies commands in as many batches as they need, and returns the number of batches.
+    pub(crate) fn apply_all(&mut self, mut commands: Vec<Command>) -> usize {
+        let first = self.index;
+        while !commands.is_empty() {
+            let applied = self.ok(v1::Batch { commands: commands.clone() });
+            let Some(v1::outcome::Result::Batch(batch)) = applied.outcome.result else {
+                panic!("no batch")
+            };
+            let has_run = |outcome: &&v1::Outcome| !matches!(&outcome.result, Some(v1::outcome::Result::Refusal(refusal)) if crate::is_entry_full(refusal));
+            commands.drain(..batch.outcomes.iter().take_while(has_run).count());
+        }
+        (self.index - first) as usize
     }
 
     pub(crate) fn create_user(&mut self, name: &str) -> UserId {

@@ -72,6 +72,7 @@ impl Txn<'_> {
         if let Some(node) = self.state.nodes_by_user(id).next() {
             return Err(refuse(RefusalCode::Precondition, reason::user_has_nodes(node.id)));
         }
+        self.work.add(self.state.pre_auth_keys.len());
         let keys: Vec<u64> = self
             .state
             .pre_auth_keys()
@@ -91,6 +92,7 @@ impl Txn<'_> {
     }
 
     pub(crate) fn existing_user(&self, id: UserId) -> Result<User, Refusal> {
+        self.work.check()?;
         let missing = || refuse(RefusalCode::NotFound, reason::user_not_found(id));
         self.state.user(id).map(|user| (**user).clone()).ok_or_else(missing)
     }

@@ -83,6 +83,9 @@ impl Txn<'_> {
 
     fn link_user(&mut self, link: &UserLink) -> Result<(), Refusal> {
         let user = self.existing_user(UserId(link.user_id))?;
+        if self.state.user_by_provider_id(&link.provider_id).is_some() {
+            self.work.add(self.state.creators.rows.len());
+        }
         self.state.check_link(&user, link)?;
         // A login at the next provider would lift a suspension by the former one.
         let has_target = !link.provider_id.is_empty() || !link.issuer.is_empty();

@@ -11,6 +11,7 @@ use hydrascale_types::{NodeId, UserId};
 
 use crate::apply::result::{OpResult, done, forbidden, invalid, refuse};
 use crate::apply::txn::Txn;
+use crate::apply::work::ITEM_STEPS;
 use crate::{Approval, Entity, Leftover, PreAuthKey, State, SuspendedBy, reason};
 
 /// Entry of [`OffboardUser::end`] and [`OffboardUser::hand_over`] that stands for every entity.
@@ -32,6 +33,7 @@ impl Txn<'_> {
     pub(crate) fn revoke_stolen(&mut self, op: &RevokeStolen) -> OpResult {
         let stolen = self.known_credential(&op.credential)?;
         let mut entities = self.state.descendants(&stolen);
+        self.work.add(entities.len() * ITEM_STEPS);
         entities.retain(|entity| op.with_nodes || entity.is_credential());
         // The rows of the descendants keep that of the credential.
         for entity in std::iter::once(&stolen).chain(&entities) {
@@ -42,6 +44,7 @@ impl Txn<'_> {
 
     pub(crate) fn confirm_secret(&mut self, op: &ConfirmSecret) -> OpResult {
         let entity = self.known_credential(&op.credential)?;
+        self.work.add(self.state.creators.rows.len());
         if !self.state.exposed_secrets(self.now()).any(|secret| secret.0 == entity) {
             let reason = reason::secret_not_exposed(&entity);
             return Err(refuse(RefusalCode::Precondition, reason));
@@ -68,6 +71,7 @@ impl Txn<'_> {
 
     pub(crate) fn offboard_user(&mut self, op: &OffboardUser) -> OpResult {
         let user = self.existing_user(UserId(op.user_id))?.id;
+        self.work.add(self.state.creators.rows.len() * ITEM_STEPS);
         let leftovers = self.state.leftovers(user);
         self.check_offboarding(op, &leftovers)?;
         self.set_user_suspended(&SetUserSuspended {

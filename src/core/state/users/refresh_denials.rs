@@ -81,6 +81,7 @@ impl Txn<'_> {
             return;
         }
         // The node may have had another owner when its key was expired.
+        self.work.add(self.state.refresh_tokens.len());
         for row in self.state.refresh_tokens.clone().values() {
             if row.ended_keys.iter().any(|key| key.node_id == node.id.0) {
                 let mut row = row.clone();
@@ -118,6 +119,7 @@ impl Txn<'_> {
             .state
             .users()
             .find_map(|other| other.must_log_in_by().filter(|_| other.issuer() == user.issuer()));
+        self.work.add(self.state.users.rows.len());
         let end = self.now().saturating_add(length);
         self.cancel_sign_ins(&user);
         let grace_until = Some(running.map_or(end, |running| running.min(end)));

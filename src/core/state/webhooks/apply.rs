@@ -33,6 +33,7 @@ impl Txn<'_> {
             modified_at_ms: self.now().unix_ms(),
             last_drop_at_ms: None,
         });
+        self.count_node_pass();
         self.record_creation(&Entity::Webhook(id), None);
         Ok(done(id))
     }
@@ -48,6 +49,7 @@ impl Txn<'_> {
             let seen_by_id = self.authority().user().map(|id| id.0);
             self.edit_creation(&Entity::Webhook(op.id), |row| row.seen_by_id = seen_by_id);
         }
+        self.count_node_pass();
         webhook.modified_at_ms = self.now().unix_ms();
         self.put(webhook);
         Ok(done(op.id))
@@ -56,6 +58,7 @@ impl Txn<'_> {
     pub(crate) fn delete_webhook(&mut self, op: &DeleteWebhook) -> OpResult {
         self.existing_webhook(op.id)?;
         self.dequeue(op.id, usize::MAX);
+        self.count_node_pass();
         self.delete::<WebhookRow>(op.id);
         self.forget(Entity::Webhook(op.id));
         Ok(done(op.id))
@@ -101,6 +104,10 @@ impl Txn<'_> {
 
     fn drop_events(&mut self, id: u64, count: usize) {
         self.dequeue(id, count);
+        self.count_dropped_events(id, count);
+    }
+
+    pub(super) fn count_dropped_events(&mut self, id: u64, count: usize) {
         self.update_counters(|counters| counters.dropped_events += count as u64);
         if let Ok(mut webhook) = self.existing_webhook(id) {
             webhook.last_drop_at_ms = Some(self.now().unix_ms());

@@ -6,6 +6,8 @@ mod services;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
+
 use hydrascale_proto::state::v1::EventKind::{self, *};
 use hydrascale_proto::state::v1::{EventRow, NodeMarksRow, WebhookRow};
 use hydrascale_types::{NodeId, Timestamp, UserId};
@@ -13,6 +15,7 @@ use hydrascale_types::{NodeId, Timestamp, UserId};
 use super::event_types::is_subscribed;
 use crate::State;
 use crate::apply::txn::Txn;
+use crate::apply::work::OPERATION_STEPS_MAX;
 use crate::webhooks::EXPIRY_WARNING;
 
 impl Txn<'_> {
@@ -21,6 +24,9 @@ impl Txn<'_> {
         if self.state.webhooks.rows.is_empty() {
             return;
         }
+        // One change, such as enabling Tailnet Lock, can have an event for every node and webhook.
+        let limit = self.work.usage() + OPERATION_STEPS_MAX;
+        let mut dropped = BTreeMap::<u64, usize>::new();
         for mut event in self.derive_events(before) {
             if !actor.is_empty() {
                 event.actor = actor.to_owned();
@@ -34,7 +40,16 @@ impl Txn<'_> {
                 })
                 .map(|webhook| webhook.id)
                 .collect();
-            self.enqueue(&event, &ids);
+            if self.work.is_spent() && self.work.usage() > limit {
+                for id in ids {
+                    *dropped.entry(id).or_default() += 1;
+                }
+            } else {
+                self.enqueue(&event, &ids);
+            }
+        }
+        for (id, count) in dropped {
+            self.count_dropped_events(id, count);
         }
     }
 

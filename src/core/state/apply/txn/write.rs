@@ -114,6 +114,8 @@ impl Txn<'_> {
     }
 
     fn push_write(&mut self, key: Bytes, value: Option<Bytes>) {
+        self.work.add_row(value.as_ref().map_or(0, Bytes::len));
+        self.count_rebuilt_indexes(key.first().copied().unwrap_or_default());
         self.writes.push(match value {
             Some(value) => RowWrite::Put(Row { key, value }),
             None => RowWrite::Delete(key),

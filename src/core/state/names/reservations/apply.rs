@@ -12,6 +12,7 @@ use hydrascale_proto::state::v1::{
 
 use crate::apply::result::{OpResult, done, forbidden, invalid, refuse};
 use crate::apply::txn::Txn;
+use crate::apply::work::ITEM_STEPS;
 use crate::rights::caller::require;
 use crate::rights::{Area, Rights};
 use crate::tables::index::addresses;
@@ -195,6 +196,7 @@ impl Txn<'_> {
     /// Deletes the oldest reservation of the owner who has the most, so that a flood displaces only
     /// its own. An account, and a name to which something refers, stay.
     fn delete_a_reservation(&mut self) {
+        self.work.add(self.state.registry.reservations.len() * ITEM_STEPS);
         let mut by_owner: BTreeMap<_, Vec<(i64, Name)>> = BTreeMap::new();
         for row in self.state.registry.reservations.values() {
             let name = row.name.parse().ok().filter(|name| {

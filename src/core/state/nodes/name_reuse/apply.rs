@@ -34,6 +34,10 @@ impl Txn<'_> {
                 self.retarget_aliases(&numbered, label);
             }
             self.relabel(successor, label.clone(), "node.reuse_name", op)?;
+            // The job of the leader proposes the rest.
+            if self.work.is_spent() {
+                break;
+            }
         }
         Ok(done(0))
     }

@@ -9,13 +9,18 @@ use crate::apply::txn::Txn;
 impl Txn<'_> {
     /// Also stores the reports of nodes without access: a client does not repeat its report after
     /// it is approved.
+    /// The outcome has the number of reports at the end of the list that must be proposed again.
     pub(crate) fn store_paths(&mut self, op: &StorePaths) -> OpResult {
-        for report in op.reports.iter().filter_map(PathReport::parse) {
+        let mut reports = op.reports.iter();
+        for report in reports.by_ref().filter_map(PathReport::parse) {
             if let Some(node) = report.target(&self.state) {
                 self.put_node(report.applied_to(node));
             }
+            if self.work.is_spent() {
+                break;
+            }
         }
-        Ok(done(0))
+        Ok(done(reports.len() as u64))
     }
 }
 

@@ -61,6 +61,10 @@ impl Txn<'_> {
             let record = AuditRow { changes: describe_deletion(&node), ..AuditRow::default() };
             self.append_record(entry, record)?;
             count += 1;
+            // The job of the leader proposes the rest.
+            if rule.caller.is_none() && self.work.is_spent() {
+                break;
+            }
         }
         Ok(done(count))
     }

@@ -10,6 +10,7 @@ use ipnet::IpNet;
 use super::Primary;
 use crate::apply::result::{OpResult, done};
 use crate::apply::txn::Txn;
+use crate::apply::work::ITEM_STEPS;
 use crate::{NodeChange, Replica, State};
 
 /// Results of [`State::has_failback`], which all routers of a subnet share.
@@ -95,6 +96,7 @@ impl Txn<'_> {
         for prefix in subnets {
             let current = before.primary_router(prefix);
             let routers = Vec::from_iter(self.state.routers_of(prefix));
+            self.work.add(ITEM_STEPS + routers.len());
             let elected = routers.iter().copied().min_by_key(|id| {
                 let rank = *ranks.entry(*id).or_insert_with(|| self.state.router_rank(*id));
                 (rank.health(), rank.priority, Some(*id) != current, rank, *id)
@@ -179,6 +181,7 @@ impl Txn<'_> {
     }
 
     pub(crate) fn end_failback_delay(&mut self, id: NodeId) {
+        self.count_routes(id);
         self.put(RouterRow { has_failed: false, ..self.state.router_row(id) });
         self.announce_routes(id);
     }

@@ -92,6 +92,7 @@ impl Txn<'_> {
         matched: &MatchedSelectors,
     ) -> Result<(User, AccessRequest, RequestableGroup), Refusal> {
         let missing = || refuse(RefusalCode::NotFound, reason::access_request_not_found(op.id));
+        self.work.add(self.state.users.rows.len());
         let (user, request) = self.state.access_request(op.id).ok_or_else(missing)?;
         let group = self.state.requestable_group(&request.group).cloned().unwrap_or_default();
         let rights = self.authority().rights;

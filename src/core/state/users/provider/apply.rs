@@ -90,6 +90,9 @@ impl Txn<'_> {
         let others = self.state.users().filter(|other| other.id != user.id);
         let mut taken = others.flat_map(|other| [&other.name, &other.email]);
         // A name that nobody has held goes to its first login, also if the policy uses it.
+        if wanted != current {
+            self.work.add(self.state.users.rows.len());
+        }
         let name = Name::user(wanted);
         let is_open =
             self.state.reservation(&name).is_none() || self.state.is_open_to(&name, || user.into());

@@ -178,6 +178,7 @@ impl Txn<'_> {
     /// Cancels the open sign-ins of a user, whose confirmation would undo a refusal of the
     /// provider.
     pub(crate) fn cancel_sign_ins(&mut self, user: &User) {
+        self.work.add(self.state.sign_ins.len());
         let own = self.state.sign_ins().filter(|row| row.provider_id == user.provider_id);
         for row in own.cloned().collect::<Vec<_>>() {
             self.use_sign_in(row);

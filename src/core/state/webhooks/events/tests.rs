@@ -87,7 +87,7 @@ fn a_full_queue_drops_its_oldest_events_and_counts_them() {
     let id = net.add_webhook(EVERYTHING);
     let op = Some(Op::TestWebhook(v1::TestWebhook { id }));
     let commands = vec![v1::Command { op }; QUEUED_EVENTS_MAX + 2];
-    net.ok(v1::Batch { commands });
+    net.apply_all(commands);
     let webhooks = net.state.webhooks();
     assert_eq!(webhooks.queue_len(id), QUEUED_EVENTS_MAX);
     assert_eq!(webhooks.queue(id).next().unwrap().number, 3);

@@ -1,6 +1,6 @@
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
-    Batch, Command, DecideSshCheck, RefusalCode, StartSshCheck, StartWebClientCheck,
+    Command, DecideSshCheck, RefusalCode, StartSshCheck, StartWebClientCheck,
 };
 use hydrascale_types::{NodeId, Timestamp};
 
@@ -272,7 +272,7 @@ fn decided_logins_make_room_for_those_that_wait() {
         let decision = decide(&op.auth_id, false);
         [command(Op::StartSshCheck(op.clone())), command(Op::DecideSshCheck(decision))]
     });
-    net.ok(Batch { commands: commands.collect() });
+    net.apply_all(commands.collect());
     net.ok(start(5_000, nodes[0], nodes[1], "deploy"));
     assert!(net.state.ssh_check(&waiting).is_some());
     assert!(net.state.ssh_check(&decided[0].auth_id).is_none());

@@ -100,6 +100,7 @@ impl Txn<'_> {
         old: &[String],
         new: &[String],
     ) -> Result<(), Refusal> {
+        self.work.add(self.state.scim.of(&provider.name).logins.len());
         let logins = self.state.scim.of(&provider.name).logins.values();
         let concerned = logins.filter(|login| {
             let mut names = old.iter().chain(new);
@@ -190,6 +191,7 @@ impl Txn<'_> {
             let role = held.and_then(|held| UserRole::try_from(held.role).ok());
             user.role = role.unwrap_or(UserRole::Member);
         }
+        self.work.add(groups.len());
         user.groups = stored_groups(&groups);
         let user_id = self.put_changed_user(user);
         self.set_user_suspended(&SetUserSuspended {
