@@ -129,7 +129,57 @@ fn failed(status: &Status, down_after: Duration) -> impl Iterator<Item = (Replic
 
 #[cfg(test)]
 mod tests {
+    use futures::future::join_all;
+    use hydrascale_state::testing::{auth_key, large_router};
+
     use super::*;
+    use crate::metrics::Limit;
+    use crate::testing::{Start as _, Tailnet, op};
+
+    /// Gives a new user large routers, and renames more of them at once than fit into an entry.
+    async fn add_routers(tailnet: &Cluster, devices: std::ops::Range<u64>) -> u64 {
+        let user = tailnet.ok(op::create_user("bob")).await.id;
+        tailnet.ok(auth_key("bob", user)).await;
+        let mut renames = Vec::new();
+        for device in devices {
+            let [register, _] = large_router(device, "bob", 1024);
+            let id = tailnet.ok(register).await.id;
+            let [_, approve] = large_router(id, "bob", 1024);
+            tailnet.ok(approve).await;
+            renames.push(tailnet.ok(op::rename_node(id, &format!("router{device}"))));
+        }
+        join_all(renames).await;
+        user
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn tailnets_take_turns_to_finish_large_suspensions() {
+        let (first, _control) = Tailnet::builder().start().await;
+        first.finalize_upgrade().await.unwrap();
+        let acme = first.create_tailnet("acme").await;
+        let user = add_routers(&first, 1..31).await;
+        assert!(first.metrics().limit_hits(Limit::EntrySteps) > 0);
+        add_routers(&acme, 31..61).await;
+        first.ok(op::suspend(user, true)).await;
+        first
+            .ok(pb::UpdateTailnet {
+                id: acme.state().id().0,
+                suspended: Some(true),
+                ..Default::default()
+            })
+            .await;
+        assert!(acme.state().nodes().all(|node| !node.is_authorized()));
+
+        let pending = || {
+            [&first, &acme]
+                .map(|tailnet| tailnet.state().nodes().filter(|node| node.is_pending).count())
+        };
+        let before = pending();
+        assert!(tick_round(&first).await);
+        assert!(pending()[0] < before[0] && pending()[1] < before[1]);
+        while tick_round(&first).await {}
+        assert_eq!(pending(), [0, 0]);
+    }
 
     #[test]
     fn a_replica_on_slow_machines_counts_as_dead_before_its_nodes_grace_is_over() {

@@ -95,6 +95,7 @@ impl State {
             None => return Err(ApplyError::UnknownOperation { index: ctx.index }),
         };
         txn.announce_resplit_routers(self);
+        txn.announce_substitute_routers(self);
         Ok(txn.commit(self, result))
     }
 
@@ -190,8 +191,9 @@ impl Txn<'_> {
         self.call_metered(op)
     }
 
-    /// Does nothing: every command processes the deadlines that are due.
-    fn tick(&self, _: &Tick) -> OpResult {
+    /// Continues the changes to pending nodes. Every command processes the deadlines that are due.
+    fn tick(&mut self, _: &Tick) -> OpResult {
+        self.continue_pending_nodes();
         Ok(Done::default())
     }
 }

@@ -15,6 +15,7 @@ pub(crate) mod map_streams;
 mod name_reuse;
 pub(crate) mod node;
 pub(crate) mod paths;
+mod pending;
 pub(crate) mod prune;
 mod refused_clients;
 mod update;

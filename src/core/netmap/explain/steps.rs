@@ -98,7 +98,7 @@ impl Walk<'_> {
             return;
         };
         let name = subject.name;
-        match user.suspension_reason().filter(|_| node.owner_suspended) {
+        match user.suspension_reason().filter(|_| node.owner_suspended || node.is_pending) {
             Some(reason) => {
                 let text = format!("the user of {name} is suspended: {reason}");
                 self.add(stage, subject, text, Some(Remedy::RestoreUser));

@@ -183,6 +183,7 @@ impl<'a> Txn<'a> {
     pub(crate) fn put_node(&mut self, mut node: Node) {
         self.touch(|| Entity::Node(node.id));
         node.owner_suspended = self.state.is_suspended(node.user_id);
+        node.is_pending = self.state.index.pending.contains(&node.id);
         if let Some(limit) = node.scheduled_expiry.filter(|at| *at > self.now()) {
             node.expires_at = Some(node.expires_at.map_or(limit, |at| at.min(limit)));
         }
@@ -204,7 +205,11 @@ impl<'a> Txn<'a> {
                 node.routes_as_written.clear();
             }
             // The node may now be used by another person than the one who was checked.
-            if is_owned_otherwise || old.node_key != node.node_key || node.owner_suspended {
+            if is_owned_otherwise
+                || old.node_key != node.node_key
+                || node.owner_suspended
+                || node.is_pending
+            {
                 self.delete_ssh_logins_from(node.id);
             }
             // The approvals were for logins to a node of the previous owner.

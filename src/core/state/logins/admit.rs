@@ -162,7 +162,7 @@ impl Txn<'_> {
             None => NodeState::Absent,
             Some(node) if node.is_tagged() => NodeState::Tagged,
             Some(node) if is_own(node) => NodeState::OfSameUser,
-            Some(node) if node.owner_suspended => NodeState::OfSuspendedUser,
+            Some(node) if node.owner_suspended || node.is_pending => NodeState::OfSuspendedUser,
             Some(_) => NodeState::OfOtherUser,
         };
         Ok((state, node.cloned()))

@@ -211,6 +211,7 @@ impl Txn<'_> {
             approval_revoked: false,
             logged_out: false,
             owner_suspended: false,
+            is_pending: false,
             expired_on_request: false,
             attributes: Default::default(),
             pre_auth_key_id: credential.key.map(|key| key.id),

@@ -151,6 +151,8 @@ impl Node {
     pub const fn unauthorized_because(&self) -> Option<&'static str> {
         if self.owner_suspended {
             Some(USER_SUSPENDED)
+        } else if self.is_pending {
+            Some("the access of this node is being changed: try again in a minute")
         } else if self.awaits_approval {
             Some("this node waits for approval: ask an administrator")
         } else {

@@ -83,6 +83,9 @@ pub struct Node {
     pub approval_revoked: bool,
     /// True while the owner is suspended. Apply copies it from the user whenever it stores a node.
     pub owner_suspended: bool,
+    /// True while a change to many nodes has not reached this one, which has no access until then.
+    /// It is not part of the stored row.
+    pub is_pending: bool,
     /// Pre-auth key with which the node registered.
     pub pre_auth_key_id: Option<u64>,
     /// True if the node is deleted some time after it went offline, or at once when it logs out.
@@ -190,6 +193,7 @@ impl Codec for Node {
             approval_revoked: row.approval_revoked,
             logged_out: row.logged_out,
             owner_suspended: row.owner_suspended,
+            is_pending: false,
             hostname: row.hostname,
             given_name: row.given_name,
             name_is_chosen: row.name_is_chosen,

@@ -59,7 +59,7 @@ impl State {
 
     /// Returns true if an administrator has refused the node, or has refused it as the host of a
     /// service. A deleted node could return as a new one, without that decision.
-    fn is_refused(&self, node: &Node) -> bool {
+    pub(crate) fn is_refused(&self, node: &Node) -> bool {
         node.approval_revoked || self.services.refusals.contains_key(&node.id)
     }
 

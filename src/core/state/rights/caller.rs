@@ -150,6 +150,9 @@ impl Caller {
             }
             Entity::Client(_) => self.lack_for_credential(entity, states),
             _ if removes_person => None,
+            Entity::Node(id) if matches!(op, Op::RevokeStolen(_)) && after.awaits_deletion(*id) => {
+                self.lack_for_node(*id, states).or_else(|| self.lack_for_deletion(*id, before))
+            }
             Entity::Node(id) => self.lack_for_node(*id, states),
             Entity::ApiKey(_) if self.entity.as_ref() == Some(entity) => None,
             Entity::ApiKey(_)
@@ -208,6 +211,13 @@ impl Caller {
             }
         };
         gained.or_else(|| decisions::undone_for_node(&self.authority, id, states))
+    }
+
+    /// Checks a deletion that a later entry carries out, which the states do not show yet.
+    fn lack_for_deletion(&self, id: NodeId, before: &State) -> Option<Reason> {
+        let undoes_refusal = self.authority.is_limited() && before.is_refused(before.node(id)?);
+        lack_of_rights(&self.authority, Rights::write(Area::Devices))
+            .or_else(|| undoes_refusal.then(|| reason::limit_keeps_revocation(id)))
     }
 }
 

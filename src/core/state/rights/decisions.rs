@@ -23,7 +23,7 @@ pub(crate) fn undone_for_node(
         let is_later = |at| new.expires_at.is_none_or(|new| new > at);
         old.expires_at.is_some_and(is_later)
     };
-    if old.owner_suspended && new.is_some_and(|new| !new.has_owner_of(old)) {
+    if (old.owner_suspended || old.is_pending) && new.is_some_and(|new| !new.has_owner_of(old)) {
         Some(reason::limit_keeps_suspension(id))
     } else if new.is_some_and(expires_later) {
         Some(reason::limit_keeps_expiry(id))

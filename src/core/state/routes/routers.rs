@@ -80,13 +80,17 @@ impl State {
     /// is the online router with the lowest ID, or the lowest ID if all are offline.
     pub fn primary_router(&self, prefix: IpNet) -> Option<NodeId> {
         let stored = self.primaries.get(&prefix).map(|primary| primary.node_id);
+        if stored.is_some_and(|id| self.index.pending.contains(&id)) {
+            // The election follows in a later entry.
+            return self.routers_of(prefix).min_by_key(|id| self.router_rank(*id));
+        }
         stored.or_else(|| self.routers_of(prefix).min_by_key(|id| (!self.is_online(*id), *id)))
     }
 
     /// Returns the routers that share a subnet with another router, and the hosts that share a
     /// service.
     pub fn redundant_routers(&self) -> BTreeSet<NodeId> {
-        let routes = || self.index.routers_by_subnet.iter();
+        let routes = || self.subnet_routers();
         let neighbours = routes().zip(routes().skip(1));
         let shared = neighbours.filter(|(one, next)| one.0 == next.0);
         let routers = shared.flat_map(|(one, next)| [one.1, next.1]);
@@ -101,8 +105,7 @@ impl State {
 
     /// Returns the active subnet routes of all nodes.
     pub fn subnets(&self) -> BTreeSet<IpNet> {
-        let mut subnets =
-            Vec::from_iter(self.index.routers_by_subnet.iter().map(|(prefix, _)| *prefix));
+        let mut subnets = Vec::from_iter(self.subnet_routers().map(|(prefix, _)| *prefix));
         subnets.dedup();
         BTreeSet::from_iter(subnets)
     }
@@ -176,7 +179,15 @@ impl State {
     }
 
     pub(crate) fn routers_of(&self, prefix: IpNet) -> impl Iterator<Item = NodeId> {
-        self.index.routers_by_subnet.get(prefix).copied()
+        self.index
+            .routers_by_subnet
+            .get(prefix)
+            .copied()
+            .filter(|id| !self.index.pending.contains(id))
+    }
+
+    fn subnet_routers(&self) -> impl Iterator<Item = &(IpNet, NodeId)> {
+        self.index.routers_by_subnet.iter().filter(|(_, id)| !self.index.pending.contains(id))
     }
 
     pub(crate) fn index_router(
@@ -213,7 +224,7 @@ impl Node {
         self.approved_routes.binary_search(route).is_ok()
     }
 
-    /// Returns true if two versions of a node are certain to have the same active routes.
+    /// Returns true if two versions of a node have the same routes in the indexes.
     pub(crate) fn has_routes_of(&self, other: &Self) -> bool {
         self.awaits_approval == other.awaits_approval
             && self.owner_suspended == other.owner_suspended
@@ -229,6 +240,13 @@ impl Node {
             .find(|(name, _)| *name == ROUTER_PRIORITY)
             .and_then(|(_, values)| parse_router_priority(&values))
             .unwrap_or(0)
+    }
+
+    /// Like [`Self::subnets`], but a pending node keeps its subnets.
+    pub(crate) fn indexed_subnets(&self) -> impl Iterator<Item = IpNet> {
+        let is_indexed = !self.awaits_approval && !self.owner_suspended;
+        let approved = self.approved_routes.iter().copied().take_while(move |_| is_indexed);
+        approved.filter(|route| route.prefix_len() > 0 && self.hostinfo.advertises(route))
     }
 
     /// Returns the active routes without exit routes.

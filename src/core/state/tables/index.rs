@@ -82,12 +82,15 @@ pub(crate) struct Index {
     pub(crate) nodes_by_machine: OrdMultimap<MachineKey, NodeId>,
     pub(crate) nodes_by_user: OrdMultimap<UserId, NodeId>,
     pub(crate) nodes_by_home: OrdMultimap<RegionId, NodeId>,
+    /// Also has the pending nodes, which readers must skip.
     pub(crate) routers_by_subnet: OrdMultimap<IpNet, NodeId>,
     /// Also has the routes that are not advertised.
     pub(crate) nodes_by_approved_route: OrdMultimap<IpNet, NodeId>,
     /// Nodes for which [`offers_routes`] is true.
     pub(crate) offering_routes: OrdSet<NodeId>,
     pub(crate) with_router_priority: OrdSet<NodeId>,
+    /// Can have the IDs of deleted nodes.
+    pub(crate) pending: OrdSet<NodeId>,
     pub(crate) node_by_key: OrdMap<NodeKey, NodeId>,
     pub(crate) node_by_ip: OrdMap<IpAddr, NodeId>,
     pub(crate) node_by_name: OrdMap<String, NodeId>,
@@ -142,7 +145,7 @@ impl Index {
     }
 
     fn move_routes(&mut self, id: NodeId, old: Option<&Node>, new: Option<&Node>) {
-        let subnets = |node: &Node| Vec::from_iter(node.subnets());
+        let subnets = |node: &Node| Vec::from_iter(node.indexed_subnets());
         let [from, to] = [old, new].map(|node| node.map(subnets).unwrap_or_default());
         self.routers_by_subnet.move_to_keys(&from, &to, &id);
         let [from, to] =

@@ -383,7 +383,11 @@ impl State {
     /// Returns the earliest deadline, at which the leader proposes a `Tick`; `None` if there is
     /// none.
     pub fn next_deadline(&self) -> Option<Timestamp> {
-        self.index.deadlines.next()
+        if self.pending_nodes.is_empty() {
+            self.index.deadlines.next()
+        } else {
+            Some(Timestamp::default())
+        }
     }
 }
 

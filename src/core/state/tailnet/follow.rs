@@ -39,9 +39,7 @@ impl Txn<'_> {
         }
         if before.is_closed() != self.state.is_closed() {
             // Each node gets the authorization that follows from the entry.
-            for node in self.state.nodes.clone().values() {
-                self.put_node((**node).clone());
-            }
+            self.follow_suspension(self.state.nodes.keys().copied().collect());
         }
         for replica in before.replicas() {
             self.forgive_routers_near(replica);

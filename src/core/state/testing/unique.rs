@@ -19,7 +19,7 @@ pub fn assert_unique(state: &State) {
         }
         assert!(node.user_id.is_some() != node.is_tagged(), "one owner: {node:?}");
         assert!(!node.expired_on_request || node.expires_at.is_some());
-        assert_eq!(node.owner_suspended, state.is_suspended(node.user_id));
+        assert!(node.is_pending || node.owner_suspended == state.is_suspended(node.user_id));
         assert!(node.given_name.len() <= 63);
     }
 }

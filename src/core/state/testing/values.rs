@@ -136,6 +136,7 @@ pub fn node(number: u8) -> Node {
         learned: None,
         awaits_approval: false,
         owner_suspended: false,
+        is_pending: false,
         expired_on_request: false,
         approval_revoked: false,
         logged_out: false,

@@ -36,9 +36,7 @@ impl Txn<'_> {
         self.work.add(entities.len() * ITEM_STEPS);
         entities.retain(|entity| op.with_nodes || entity.is_credential());
         // The rows of the descendants keep that of the credential.
-        for entity in std::iter::once(&stolen).chain(&entities) {
-            self.revoke_entity(entity)?;
-        }
+        self.revoke_entities(std::iter::once(&stolen).chain(&entities))?;
         Ok(done(0))
     }
 
@@ -101,7 +99,7 @@ impl Txn<'_> {
                 Some(_) | None => revoked.push(entity),
             }
         }
-        revoked.iter().try_for_each(|entity| self.revoke_entity(entity))?;
+        self.revoke_entities(&revoked)?;
         Ok(done(user.0))
     }
 

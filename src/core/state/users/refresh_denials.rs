@@ -1,6 +1,7 @@
 //! Effects of a provider's refusal to refresh a token: suspension, expired node keys, and the grace
 //! period after many refusals.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hydrascale_proto::state::v1::{
@@ -59,25 +60,21 @@ impl Txn<'_> {
         let nodes = Vec::from_iter(valid.cloned());
         row.ended_keys
             .retain(|key| nodes.binary_search_by_key(&key.node_id, |node| node.id.0).is_err());
-        for node in nodes {
+        for node in &nodes {
             row.ended_keys.push(EndedNodeKey {
                 node_id: node.id.0,
                 ended_at_ms: now.unix_ms(),
                 former_expiry_ms: node.expires_at.map(Timestamp::unix_ms),
             });
-            self.put_node(Node {
-                expires_at: Some(now),
-                expired_on_request: true,
-                ..(*node).clone()
-            });
         }
+        self.expire_nodes(nodes.iter().map(|node| node.id).collect());
         self.put(row);
     }
 
     /// Keeps a restoration of the user from undoing the end of this node's key, because an
     /// administrator or a logout has expired it as well.
     pub(crate) fn forget_expired_key(&mut self, node: &Node) {
-        if !node.expired_on_request {
+        if !node.expired_on_request && !node.is_pending {
             return;
         }
         // The node may have had another owner when its key was expired.
@@ -97,6 +94,10 @@ impl Txn<'_> {
         let Some(mut row) = row.filter(|row| !row.ended_keys.is_empty()).cloned() else {
             return;
         };
+        let pending = self.state.nodes_by_user(id).filter(|node| node.is_pending);
+        let pending_ids = BTreeSet::from_iter(pending.map(|node| node.id));
+        let ended_ids = BTreeSet::from_iter(row.ended_keys.iter().map(|key| NodeId(key.node_id)));
+        self.cancel_pending_expiries(&(&pending_ids & &ended_ids));
         for key in std::mem::take(&mut row.ended_keys) {
             if let Ok(node) = self.existing_node(NodeId(key.node_id))
                 && node.user_id == Some(id)

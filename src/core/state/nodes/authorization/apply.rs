@@ -22,14 +22,12 @@ impl Txn<'_> {
             user.suspended_by.remove(&op.by());
         }
         let nodes = self.state.nodes_by_user(id);
-        let outdated: Vec<Node> = nodes
+        let outdated: Vec<NodeId> = nodes
             .filter(|node| node.owner_suspended != user.is_suspended())
-            .map(|node| (**node).clone())
+            .map(|node| node.id)
             .collect();
         self.put_changed_user(user);
-        for node in outdated {
-            self.put_node(node);
-        }
+        self.follow_suspension(outdated);
         Ok(done(id.0))
     }
 

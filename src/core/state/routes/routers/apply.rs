@@ -54,8 +54,13 @@ impl Txn<'_> {
         let mut subnets = BTreeSet::new();
         let mut failbacks = Failbacks::new();
         for id in changed {
-            let versions = before.node(id).into_iter().chain(self.state.node(id));
-            subnets.extend(versions.flat_map(|node| node.subnets()));
+            let versions = [before.node(id), self.state.node(id)];
+            // The subnets of a pending node have their election when it stops being pending.
+            if !matches!(versions, [Some(old), Some(new)] if new.is_pending && new.has_routes_of(old))
+            {
+                subnets
+                    .extend(versions.into_iter().flatten().flat_map(|node| node.indexed_subnets()));
+            }
             if !self.state.is_online_router(id) {
                 self.reset_router(id, before, &mut failbacks);
                 continue;
@@ -72,6 +77,23 @@ impl Txn<'_> {
     pub(crate) fn announce_resplit_routers(&mut self, before: &State) {
         for id in self.state.resplit_routers(before, &self.change) {
             self.announce_routes(id);
+        }
+    }
+
+    /// Marks all routers as changed if one has become pending. Finding those that replace it would
+    /// cost as much as the elections that have to wait.
+    pub(crate) fn announce_substitute_routers(&mut self, before: &State) {
+        if self.state.pending_nodes.is_empty() || self.state.primaries.is_empty() {
+            return;
+        }
+        let routers = self.state.index.offering_routes.clone();
+        let is_new = |id: &NodeId| {
+            self.state.index.pending.contains(id) && !before.index.pending.contains(id)
+        };
+        if self.change.nodes.keys().any(|id| is_new(id) && routers.contains(id)) {
+            for id in routers {
+                self.announce_routes(id);
+            }
         }
     }
 

@@ -1,0 +1,141 @@
+//! Changes to many nodes: made at once while the entry has budget, and by later ticks otherwise.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use hydrascale_proto::state::v1::{PendingNode, PendingNodesRow, Refusal};
+use hydrascale_types::{NodeId, Timestamp};
+
+use super::BLOCK_NODES;
+use crate::apply::txn::Txn;
+use crate::{Approval, Entity};
+
+impl Txn<'_> {
+    /// Suspends or restores nodes, as their owners and their tailnet now require.
+    pub(crate) fn follow_suspension(&mut self, ids: Vec<NodeId>) {
+        self.change_nodes(ids, None);
+    }
+
+    /// Expires the keys of nodes.
+    pub(crate) fn expire_nodes(&mut self, ids: Vec<NodeId>) {
+        self.change_nodes(ids, Some(self.now().unix_ms()));
+    }
+
+    /// Cancels the expiry of those nodes that are still waiting for it.
+    pub(crate) fn cancel_pending_expiries(&mut self, ids: &BTreeSet<NodeId>) {
+        for block in BTreeSet::from_iter(ids.iter().map(|id| id.0 / BLOCK_NODES)) {
+            let Some(row) = self.state.pending_nodes.get(&block) else { continue };
+            let mut nodes = row.nodes.clone();
+            for node in nodes.iter_mut().filter(|node| ids.contains(&NodeId(node.node_id))) {
+                node.expired_at_ms = None;
+            }
+            self.put(PendingNodesRow { block, nodes });
+        }
+    }
+
+    fn change_nodes(&mut self, ids: Vec<NodeId>, expired_at_ms: Option<i64>) {
+        let mut deferred = Vec::new();
+        for id in ids {
+            let change = PendingNode { node_id: id.0, expired_at_ms, revoked: Vec::new() };
+            if self.work.is_spent() {
+                deferred.push(change);
+            } else {
+                self.change_node(&change);
+            }
+        }
+        self.defer(deferred);
+    }
+
+    /// Revokes entities. Only nodes and their approvals can wait for a later entry.
+    pub(crate) fn revoke_entities<'e>(
+        &mut self,
+        entities: impl IntoIterator<Item = &'e Entity>,
+    ) -> Result<(), Refusal> {
+        let mut deferred = Vec::new();
+        for entity in entities {
+            if self.work.is_spent()
+                && let Some(id) = self.node_to_defer(entity)
+            {
+                self.touch(|| entity.clone());
+                deferred.push(PendingNode {
+                    node_id: id.0,
+                    revoked: vec![entity.to_string()],
+                    expired_at_ms: None,
+                });
+            } else {
+                self.revoke_entity(entity)?;
+            }
+        }
+        self.defer(deferred);
+        Ok(())
+    }
+
+    fn node_to_defer(&self, entity: &Entity) -> Option<NodeId> {
+        let (Entity::Node(id) | Entity::Approval(id, _)) = entity else { return None };
+        let node = self.state.node(*id)?;
+        // Interrupting an ordinary node that keeps its access would save almost no work.
+        let keeps_access =
+            matches!(entity, Entity::Approval(_, Approval::Attributes | Approval::Routes));
+        (!keeps_access || node.is_large()).then_some(*id)
+    }
+
+    fn defer(&mut self, changes: Vec<PendingNode>) {
+        let mut blocks = BTreeMap::<u64, BTreeMap<u64, PendingNode>>::new();
+        for change in changes {
+            let node_id = change.node_id;
+            self.touch(|| Entity::Node(NodeId(node_id)));
+            let nodes = blocks.entry(node_id / BLOCK_NODES).or_insert_with_key(|block| {
+                let stored =
+                    self.state.pending_nodes.get(block).into_iter().flat_map(|row| &row.nodes);
+                stored.map(|node| (node.node_id, node.clone())).collect()
+            });
+            let pending = nodes
+                .entry(node_id)
+                .or_insert_with(|| PendingNode { node_id, ..PendingNode::default() });
+            pending.expired_at_ms = change.expired_at_ms.or(pending.expired_at_ms);
+            for entity in change.revoked {
+                if let Err(position) = pending.revoked.binary_search(&entity) {
+                    pending.revoked.insert(position, entity);
+                }
+            }
+        }
+        for (block, nodes) in blocks {
+            self.put(PendingNodesRow { block, nodes: nodes.into_values().collect() });
+        }
+    }
+
+    /// Changes pending nodes while the entry has budget.
+    pub(crate) fn continue_pending_nodes(&mut self) {
+        while !self.work.is_spent()
+            && let Some(row) = self.state.pending_nodes.get_min().map(|(_, row)| Arc::clone(row))
+        {
+            let mut nodes = row.nodes.iter();
+            while !self.work.is_spent()
+                && let Some(change) = nodes.next()
+            {
+                // Its subnets have an election even if its row stays the same.
+                self.count_routes(NodeId(change.node_id));
+                self.change_node(change);
+            }
+            match nodes.as_slice() {
+                [] => self.delete::<PendingNodesRow>(row.block),
+                rest => self.put(PendingNodesRow { block: row.block, nodes: rest.to_vec() }),
+            }
+        }
+    }
+
+    fn change_node(&mut self, change: &PendingNode) {
+        for entity in change.revoked.iter().filter_map(|text| text.parse::<Entity>().ok()) {
+            // Only a caller can lack the right to revoke, and its command has checked that.
+            let _ = self.revoke_entity(&entity);
+        }
+        let Ok(mut node) = self.existing_node(NodeId(change.node_id)) else { return };
+        if let Some(ms) = change.expired_at_ms
+            && !node.is_expired(self.now())
+        {
+            node.expires_at = Some(Timestamp::from_unix_ms(ms).min(self.now()));
+            node.expired_on_request = true;
+        }
+        self.put_node(node);
+    }
+}

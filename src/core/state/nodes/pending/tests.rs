@@ -1,0 +1,161 @@
+use hydrascale_machine::{LEVEL_0_2, RowWrite};
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::refresh_user::Answer;
+use hydrascale_proto::state::v1::{self, Command};
+
+use super::*;
+use crate::testing::{START, Tailnet, auth_key, is_refused, large_router, op, refusal};
+use crate::{Applied, ApplyContext};
+
+/// State without the checks of the test tailnet, which reload all rows after each command.
+struct Routers(State);
+
+impl Routers {
+    /// Gives alice this many routers, and bob one more with the same routes.
+    fn new(count: u64, advertised: u16) -> Self {
+        let mut net = Self(Tailnet::builder().user("alice").user("bob").build().state);
+        for id in 1..=count + 1 {
+            for op in large_router(id, if id <= count { "alice" } else { "bob" }, advertised) {
+                assert!(!is_refused(&net.apply(op)));
+            }
+        }
+        net
+    }
+
+    fn apply(&mut self, op: impl Into<Op>) -> Applied {
+        self.apply_at(LEVEL_0_2, op.into())
+    }
+
+    fn apply_at(&mut self, level: u32, op: Op) -> Applied {
+        let ctx = ApplyContext { index: 100, now: START, level };
+        self.0.apply(&ctx, &Command { op: Some(op) }).unwrap()
+    }
+
+    fn restart(&mut self) {
+        let loaded = State::load(self.0.rows()).unwrap();
+        assert!(loaded == self.0);
+        self.0 = loaded;
+    }
+
+    /// Ticks as the leader does, and checks the size of each entry.
+    fn finish(&mut self) {
+        for _ in 0..100 {
+            if self.0.next_deadline().is_none_or(|at| at > START) {
+                return self.restart();
+            }
+            assert_small(&self.apply(op::tick()));
+        }
+        panic!("the ticks make no progress");
+    }
+
+    fn with_access(&self) -> Vec<u64> {
+        self.0.nodes().filter(|node| node.has_access(START)).map(|node| node.id.0).collect()
+    }
+}
+
+#[track_caller]
+fn assert_small(applied: &Applied) {
+    let size = |write: &RowWrite| match write {
+        RowWrite::Put(row) => row.value.len(),
+        RowWrite::Delete(_) => 0,
+    };
+    let bytes: usize = applied.writes.iter().map(size).sum();
+    assert!(bytes < 2_000_000, "one entry wrote {bytes} bytes");
+}
+
+fn revoke_key_of_alice() -> v1::RevokeStolen {
+    v1::RevokeStolen { credential: "auth-key:1".to_owned(), with_nodes: true }
+}
+
+#[test]
+fn suspending_the_user_of_180_large_routers_does_not_stall_the_log() {
+    let mut net = Routers::new(180, 3800);
+    let applied = net.apply(op::suspend(1, true));
+    assert_small(&applied);
+    assert_eq!(net.with_access(), [181]);
+    assert!((1..=180).all(|id| applied.change.nodes[&NodeId(id)].expiry));
+    assert_eq!(net.0.primary_router("10.14.0.0/24".parse().unwrap()), Some(NodeId(181)));
+    net.restart();
+    net.finish();
+    assert_eq!(net.0.nodes().filter(|node| node.owner_suspended).count(), 180);
+}
+
+#[test]
+fn a_continued_revocation_ends_like_one_below_the_feature_level() {
+    let start = Routers::new(30, 1024).0;
+    let offboard =
+        v1::OffboardUser { user_id: 1, end: vec!["all".to_owned()], ..Default::default() };
+    for op in [op::suspend(1, true), revoke_key_of_alice().into(), offboard.into()] {
+        let mut at_once = Routers(start.clone());
+        at_once.apply_at(LEVEL_0_2 - 1, op.clone());
+        let mut continued = Routers(start.clone());
+        continued.apply(op);
+        assert!(continued.0.nodes().any(|node| node.is_pending));
+        assert_eq!(continued.with_access(), [31]);
+        continued.finish();
+        assert!(continued.0 == at_once.0);
+    }
+}
+
+#[test]
+fn a_user_who_is_restored_halfway_gets_all_nodes_back() {
+    let mut net = Routers::new(30, 1024);
+    net.apply(op::suspend(1, true));
+    net.apply(op::tick());
+    net.apply(op::suspend(1, false));
+    net.finish();
+    assert_eq!(net.with_access().len(), 31);
+}
+
+#[test]
+fn node_keys_do_not_expire_after_the_provider_has_accepted_their_user_again() {
+    let mut tailnet = Tailnet::new();
+    let user = tailnet.sign_in("ann", v1::UserRole::Member);
+    tailnet.ok(auth_key("ann", user.0));
+    let mut net = Routers(tailnet.state);
+    for op in (1..=30).flat_map(|id| large_router(id, "ann", 1024)) {
+        assert!(!is_refused(&net.apply(op)));
+    }
+    let read = net.0.refresh_token(user).cloned();
+    let refresh = |answer| v1::RefreshUser { read: read.clone(), answer: Some(answer) };
+    net.apply(refresh(Answer::Denial(v1::RefreshDenial::Token.into())));
+    assert!(net.0.node(NodeId(30)).unwrap().is_pending);
+    // An administrator's decision outlasts the restoration.
+    net.apply(op::set_expiry(30, Some(START.unix_ms())));
+
+    let provider_id = net.0.user(user).unwrap().provider_id.clone();
+    net.apply(refresh(Answer::Profile(v1::SyncUser { provider_id, ..Default::default() })));
+    net.finish();
+    assert_eq!(net.with_access(), (1..30).collect::<Vec<u64>>());
+}
+
+#[test]
+fn a_pending_primary_is_replaced_at_once_and_can_be_deleted() {
+    let mut net = Routers::new(30, 1024);
+    let subnet = "10.0.0.0/24".parse().unwrap();
+    for id in 1..30 {
+        net.apply(op::report_hostinfo(id, "{}"));
+    }
+    assert_eq!(net.0.primary_router(subnet), Some(NodeId(30)));
+    net.apply(op::suspend(1, true));
+    assert!(net.0.node(NodeId(30)).unwrap().is_pending);
+    assert_eq!(net.0.primary_router(subnet), Some(NodeId(31)));
+    net.apply(op::delete_node(30));
+    net.restart();
+    net.finish();
+}
+
+#[test]
+fn a_limited_key_cannot_delete_a_refused_node_in_a_later_entry() {
+    let mut net = Routers::new(40, 1024);
+    net.apply(op::api_key(1, None, &["auth_keys", "devices:core", "user:1"]));
+    let revoke = op::with_key(1, revoke_key_of_alice());
+    let mut allowed = Routers(net.0.clone());
+    allowed.apply(revoke.clone());
+    assert!(allowed.0.awaits_deletion(NodeId(9)));
+
+    net.apply(v1::RevokeNodeApproval { node_id: 9 });
+    let (code, message) = refusal(&net.apply(revoke));
+    assert_eq!(code, v1::RefusalCode::Forbidden, "{message}");
+    assert_eq!(net.with_access().len(), 40);
+}
