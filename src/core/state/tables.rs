@@ -13,6 +13,7 @@ pub(crate) mod index;
 mod key;
 pub(crate) mod load;
 pub(crate) mod load_error;
+mod purge;
 pub(crate) mod query;
 mod record;
 
@@ -190,6 +191,7 @@ pub(crate) struct Table {
     rows: fn(&State) -> Rows<'_>,
     /// Decodes and validates a stored row, and adds it to the state.
     pub(crate) load: fn(&mut State, &Row) -> Result<(), RowError>,
+    unload: fn(&mut State, &Row) -> Result<(), RowError>,
 }
 
 type Rows<'a> = Box<dyn Iterator<Item = Row> + Send + 'a>;

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hydrascale_machine::RowWrite;
-use hydrascale_proto::state::v1::{Command, Outcome, outcome};
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{Command, Done, Outcome, outcome};
 use hydrascale_state::{ApplyContext, ApplyError, Change, Locator, State, tailnet_not_found};
 use hydrascale_types::{NodeKey, TailnetId, Timestamp};
 
@@ -85,6 +86,12 @@ impl Tailnets {
     ) -> Result<(), ApplyError> {
         let Some(mut state) = self.additional.get(&id).map(|tailnet| State::clone(tailnet)) else {
             applied.outcome.result = Some(outcome::Result::Refusal(tailnet_not_found(id)));
+            if matches!(command.op, Some(Op::Tick(_)))
+                && let Some(writes) = self.continue_removal(id)
+            {
+                applied.outcome.result = Some(outcome::Result::Done(Done::default()));
+                applied.writes.extend(writes.into_iter().map(|write| in_tailnet(id, write)));
+            }
             return Ok(());
         };
         let is_foreign =
@@ -132,14 +139,12 @@ impl Tailnets {
 
     /// Creates, updates or removes an additional tailnet, as its entry in the first one says.
     fn follow(&mut self, ctx: &ApplyContext, id: TailnetId, applied: &mut Applied) {
-        let old = self.additional.get(&id);
         let Some(entry) = self.first.additional_tailnets().get(id) else {
-            let rows = old.iter().flat_map(|state| state.rows());
-            let deletions = rows.map(|row| RowWrite::Delete(row.key)).collect();
+            let deletions = self.start_removal(id, ctx.level);
             applied.add(id, deletions, Change::default());
             return self.set(id, None);
         };
-        let mut state = old.map_or_else(
+        let mut state = self.additional.get(&id).map_or_else(
             || State::of_additional_tailnet(&self.first, entry),
             |tailnet| State::clone(tailnet),
         );

@@ -5,6 +5,7 @@
 
 mod apply;
 mod index;
+mod removed;
 mod rows;
 #[cfg(test)]
 mod tests;
@@ -18,6 +19,7 @@ use imbl::OrdMap;
 
 pub use self::apply::{Applied, Changes};
 use self::index::Index;
+use self::removed::Remains;
 pub use self::rows::{DecodedRow, Loader};
 
 /// States of all tailnets at one log position. Cloning is cheap.
@@ -26,6 +28,7 @@ pub struct Tailnets {
     first: Arc<State>,
     /// Has a state for each entry of [`State::additional_tailnets`] in `first`.
     additional: OrdMap<TailnetId, Arc<State>>,
+    removed: OrdMap<TailnetId, Remains>,
     index: Index,
 }
 
@@ -85,10 +88,11 @@ impl Tailnets {
         verified.or_else(|| holders.next())
     }
 
-    /// Returns the additional tailnets that have a deadline at this time or earlier.
+    /// Returns the additional tailnets that have a deadline at this time or earlier, and the removed
+    /// ones that still have rows. Each needs a `Tick`.
     pub fn due(&self, now: Timestamp) -> impl Iterator<Item = TailnetId> {
         let due = self.index.deadlines.iter().take_while(move |(at, _)| *at <= now);
-        due.map(|(_, id)| *id)
+        due.map(|(_, id)| *id).chain(self.removed.keys().copied())
     }
 
     /// Returns the additional tailnets for which [`State::has_background_work`] is true.

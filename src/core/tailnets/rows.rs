@@ -1,14 +1,18 @@
 //! Stored rows of all tailnets. Those of the first tailnet have their keys as they are. The others
 //! follow, with the byte 0xff and the ID of their tailnet in front.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use hydrascale_machine::{Row, RowWrite};
+use hydrascale_proto::state::v1::TailnetEntry;
 use hydrascale_state::{self as state, LoadError, State};
 use hydrascale_types::TailnetId;
 
 use super::Tailnets;
+use super::removed::{MARKER_KEY, Remains};
 
 const ADDITIONAL_TAG: u8 = 0xff;
 
@@ -35,12 +39,20 @@ pub(super) fn in_tailnet(id: TailnetId, write: RowWrite) -> RowWrite {
 impl Tailnets {
     /// Returns all rows in key order, equal to the stored rows after the same commands.
     pub fn rows(&self) -> impl Iterator<Item = Row> {
-        self.iter().flat_map(|state| state.rows().map(|row| row_in(state.id(), row)))
+        let ids = self.iter().map(|state| state.id()).chain(self.removed.keys().copied());
+        BTreeSet::from_iter(ids).into_iter().flat_map(move |id| {
+            let live = self.get(id).into_iter().flat_map(|state| state.rows());
+            let remains = self.removed.get(&id).into_iter().flat_map(|remains| remains.rows());
+            live.chain(remains).map(move |row| row_in(id, row))
+        })
     }
 
     /// Returns a hash over all rows; with one tailnet, that is its [`State::digest`].
     pub fn digest(&self) -> [u8; 32] {
-        let digests = self.iter().map(|state| state.digest());
+        let digests = self
+            .iter()
+            .map(|state| state.digest())
+            .chain(self.removed.values().map(|remains| remains.0.digest()));
         let combined = digests.reduce(|all, next| blake3::hash(&[all, next].concat()).into());
         combined.unwrap_or_default()
     }
@@ -69,9 +81,10 @@ impl Tailnets {
     }
 }
 
-/// Stored row with its tailnet, after the part of its decoding that needs no other row.
+/// Stored row with its tailnet, after the part of its decoding that needs no other row. The marker of
+/// a removed tailnet has no content.
 #[derive(Debug)]
-pub struct DecodedRow(TailnetId, state::DecodedRow);
+pub struct DecodedRow(TailnetId, Option<state::DecodedRow>);
 
 impl DecodedRow {
     /// Decodes a row. [`Loader::push`] reports an invalid one.
@@ -81,7 +94,8 @@ impl DecodedRow {
             id = TailnetId(u64::from_be_bytes(number));
             row.key = row.key.slice(1 + number.len()..);
         }
-        Self(id, state::DecodedRow::of(row))
+        let is_marker = id != TailnetId::FIRST && row.key == MARKER_KEY;
+        Self(id, (!is_marker).then(|| state::DecodedRow::of(row)))
     }
 }
 
@@ -112,14 +126,20 @@ impl Loader {
         if id != self.id {
             self.finish_tailnet();
             let first = &self.finished.first;
-            let entry = first.additional_tailnets().get(id).ok_or_else(|| LoadError::Missing {
-                table: "additional tailnet",
-                key: id.to_string(),
-                field: "additional_tailnets",
-            })?;
+            let placeholder = row
+                .is_none()
+                .then(|| Arc::new(TailnetEntry { id: id.0, ..TailnetEntry::default() }));
+            let entry =
+                first.additional_tailnets().get(id).or(placeholder.as_ref()).ok_or_else(|| {
+                    LoadError::Missing {
+                        table: "additional tailnet",
+                        key: id.to_string(),
+                        field: "additional_tailnets",
+                    }
+                })?;
             (self.id, self.current) = (id, State::of_additional_tailnet(first, entry).into());
         }
-        self.current.push(row)
+        row.map_or(Ok(()), |row| self.current.push(row))
     }
 
     /// Returns the states after the last row.
@@ -132,6 +152,9 @@ impl Loader {
         let state = std::mem::take(&mut self.current).finish();
         match self.id {
             TailnetId::FIRST => self.finished.first = state.into(),
+            id if self.finished.first.additional_tailnets().get(id).is_none() => {
+                self.finished.removed.insert(id, Remains(Box::new(state)));
+            }
             id => self.finished.set(id, Some(state)),
         }
     }

@@ -1,5 +1,6 @@
 use hydrascale_proto::state::v1::command::Op;
 mod releases;
+mod removal;
 
 use hydrascale_proto::state::v1::{self, Command, Quota, QuotaValue, outcome};
 use hydrascale_state::testing::{Tailnet, login, op};

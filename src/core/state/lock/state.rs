@@ -135,6 +135,11 @@ impl Loadable for LockUpdate {
         if position as u64 == self.position { Ok(()) } else { Err(RowError::Field("id")) }
     }
 
+    /// Removes the whole chain.
+    fn unload(self, state: &mut State) {
+        state.lock.chain = None;
+    }
+
     fn stored_rows(state: &State) -> impl Iterator<Item = Row> {
         let updates = state.lock.chain.iter().flat_map(|chain| chain.updates().cloned());
         (0..).zip(updates).map(|(position, update)| Self { position, update }.to_row())

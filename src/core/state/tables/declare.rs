@@ -52,6 +52,7 @@ macro_rules! tables {
             is_stored: first!($([State::$is_stored])? [|_| true]),
             rows: |state| Box::new(<$row>::stored_rows(state)),
             load: |state, row| <$row>::from_row(row)?.load(state),
+            unload: |state, row| <$row>::from_row(row).map(|record| record.unload(state)),
         },)*];
 
         $(

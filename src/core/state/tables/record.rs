@@ -83,6 +83,9 @@ pub(crate) trait Loadable: Record {
     /// Validates a stored row and adds it to the state.
     fn load(self, state: &mut State) -> Result<(), RowError>;
 
+    /// Removes a stored row from the state of a removed tailnet.
+    fn unload(self, state: &mut State);
+
     /// Returns the encoded rows in key order.
     fn stored_rows(state: &State) -> impl Iterator<Item = Row>;
 }
@@ -96,5 +99,9 @@ impl<R: Storage> Loadable for R {
 
     fn stored_rows(state: &State) -> impl Iterator<Item = Row> {
         Self::rows(state)
+    }
+
+    fn unload(self, state: &mut State) {
+        Self::set(state, self.key(), None);
     }
 }
