@@ -8,6 +8,7 @@ use prost::Message;
 
 use crate::Invariant::Sequence;
 use crate::violation::require;
+use crate::work::is_expensive;
 use crate::{Step, Violation};
 
 /// Checks a step if its command is a batch.
@@ -22,7 +23,8 @@ pub(crate) fn check(step: &Step<'_>, found: &mut Vec<Violation>) {
     let accepted =
         pairs.filter(|(_, outcome)| matches!(outcome.result, Some(outcome::Result::Done(_))));
     let (commands, outcomes): (Vec<_>, Vec<_>) = accepted.map(|(a, b)| (a.clone(), b)).unzip();
-    if commands.is_empty() {
+    // Single commands have a budget each, so they get further with large jobs.
+    if commands.is_empty() || is_expensive(step.before) {
         return;
     }
     require!(

@@ -11,6 +11,7 @@ use prost::Message;
 
 use crate::Invariant::Bounded;
 use crate::violation::require;
+use crate::work::is_expensive;
 use crate::{Step, Violation};
 
 /// Longest time for which a policy can accept the approval of an SSH login.
@@ -51,6 +52,8 @@ fn rows_max(state: &State, table: &str) -> usize {
         "map_streams" | "node_locks" | "node_marks" | "routers" => state.node_count(),
         "ephemeral_timers" | "service_reports" | "service_regions" => state.node_count(),
         "services" => 1000,
+        // Each row has a range of 256 node IDs.
+        "pending_nodes" => state.last_ids().node as usize / 256 + 1,
         // A subnet has this row only if it has two routers.
         "primaries" => state.nodes().map(|node| node.approved_routes.len()).sum::<usize>() / 2,
         "refresh_tokens" => state.users().count(),
@@ -117,7 +120,9 @@ pub(crate) fn check_backlog(step: &Step<'_>, now: Timestamp, found: &mut Vec<Vio
     require!(
         found,
         Bounded,
-        !has_backlog(step.after, now) || step.before.rows().count() > ROWS_WITHOUT_BACKLOG,
+        !has_backlog(step.after, now)
+            || step.before.rows().count() > ROWS_WITHOUT_BACKLOG
+            || is_expensive(step.before),
         "the deadline {:?} is still due at {now}",
         step.after.next_deadline()
     );

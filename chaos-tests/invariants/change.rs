@@ -99,8 +99,8 @@ fn unlisted_field(old: &Node, new: &Node, listed: NodeChange) -> Option<&'static
         (
             "authorization",
             listed.expiry && listed.routes
-                || (old.awaits_approval, old.owner_suspended)
-                    == (new.awaits_approval, new.owner_suspended),
+                || (old.awaits_approval, old.owner_suspended, old.is_pending)
+                    == (new.awaits_approval, new.owner_suspended, new.is_pending),
         ),
     ])
 }

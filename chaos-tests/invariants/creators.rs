@@ -55,20 +55,32 @@ pub(crate) fn check_rows(state: &State, found: &mut Vec<Violation>) {
 
 /// Checks what an accepted revocation or off-boarding leaves.
 pub(crate) fn check_ends(operation: &Operation<'_>, found: &mut Vec<Violation>) {
+    if !matches!(operation.op, Op::RevokeStolen(_) | Op::OffboardUser(_)) {
+        return;
+    }
     let entities = operation.after.creations().filter_map(|row| row.entity.parse().ok());
     for entity in entities.filter(|entity| operation.after.is_active(entity, operation.now)) {
-        let descends_from = |text: &str| {
-            let own = entity.to_string();
-            own == text || ancestors(&operation.before, &own).contains(text)
-        };
-        let must_end = if let Op::RevokeStolen(op) = operation.op {
-            descends_from(&op.credential) && (op.with_nodes || entity.is_credential())
-        } else if let Op::OffboardUser(op) = operation.op {
-            let is_own = operation.after.person_of(&entity) == Some(UserId(op.user_id));
-            is_own && op.hand_over.is_empty()
-        } else {
-            return;
-        };
-        require!(found, Revocation, !must_end, "{entity} outlasts {}", operation.op.name());
+        let is_pending = matches!(&entity, Entity::Node(id) | Entity::Approval(id, _)
+            if operation.after.node(*id).is_some_and(|node| node.is_pending));
+        require!(
+            found,
+            Revocation,
+            is_pending || !must_end(operation, &entity),
+            "{entity} outlasts {}",
+            operation.op.name()
+        );
+    }
+}
+
+/// Returns true if the operation is a revocation or an off-boarding that includes the entity.
+pub(crate) fn must_end(operation: &Operation<'_>, entity: &Entity) -> bool {
+    if let Op::RevokeStolen(op) = operation.op {
+        let own = entity.to_string();
+        (op.with_nodes || entity.is_credential())
+            && (own == op.credential || ancestors(&operation.before, &own).contains(&op.credential))
+    } else if let Op::OffboardUser(op) = operation.op {
+        op.hand_over.is_empty() && operation.after.person_of(entity) == Some(UserId(op.user_id))
+    } else {
+        false
     }
 }

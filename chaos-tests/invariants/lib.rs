@@ -27,6 +27,7 @@ mod rows;
 mod settings;
 mod state;
 mod violation;
+mod work;
 
 #[cfg(test)]
 mod testing;

@@ -10,9 +10,10 @@ use crate::credentials::Credentials;
 use crate::ephemeral::EphemeralNodes;
 use crate::ids::Ids;
 use crate::violation::require;
+use crate::work::RevokedNodes;
 use crate::{
     Violation, access, accounts, address_pools, audit, batch, bounds, change, check_state,
-    creators, events, history, paths, preconditions, settings,
+    creators, events, history, paths, preconditions, settings, work,
 };
 
 /// Command with its effect.
@@ -37,6 +38,7 @@ pub struct Monitor {
     ids: Ids,
     absences: Absences,
     ephemeral: EphemeralNodes,
+    revoked: RevokedNodes,
     /// Time after the previous command.
     now: Option<Timestamp>,
 }
@@ -72,6 +74,11 @@ impl Monitor {
             preconditions::check(operation, &mut found);
             history::check(operation, &mut found);
             settings::check(operation, &mut found);
+            work::check(operation, step.ctx.level, &mut found);
+            if position == 1 {
+                work::check_progress(operation, &mut found);
+            }
+            self.revoked.observe(operation, &mut found);
             self.absences.observe(operation, &mut found);
             self.ephemeral.observe(operation, step.ctx.level, &mut found);
             // Most commands find no deadline due.

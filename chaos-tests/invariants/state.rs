@@ -111,13 +111,13 @@ fn check_node(state: &State, node: &Node, found: &mut Vec<Violation>) {
     require!(
         found,
         Revocation,
-        !is_suspended || node.owner_suspended && !node.is_authorized(),
+        !is_suspended || (node.owner_suspended || node.is_pending) && !node.is_authorized(),
         "node {id} of a suspended user is not cut off"
     );
     require!(
         found,
         References,
-        is_suspended || !node.owner_suspended,
+        is_suspended || !node.owner_suspended || node.is_pending,
         "node {id} is cut off, but its user is not suspended"
     );
     let by_text =

@@ -3,6 +3,7 @@
 //! Invariants and decisions: `log/DESIGN.md`.
 
 mod file;
+mod large;
 mod machine;
 mod shrink;
 
@@ -47,11 +48,15 @@ pub(crate) fn run(seed: u64) -> Report {
     let mut coverage = Coverage::default();
     let mut log = Vec::new();
     let mut ctx = ApplyContext { index: 0, now: START, level: FEATURE_LEVELS.max };
-    let result = (0..COMMANDS).try_for_each(|_| {
+    let is_large = large::is_large(seed);
+    let mut start = is_large.then(large::start).into_iter().flatten();
+    let commands = if is_large { large::COMMANDS } else { COMMANDS };
+    let result = (0..commands).try_for_each(|_| {
         // Raft has entries of its own between the commands.
         ctx.index += rng.random_range(1..=2);
         ctx.now = later(&mut rng, long_pauses, run.state(), ctx.now);
-        let op = generator.next(run.state(), ctx.now);
+        let scripted = if is_large { start.next().or_else(|| large::next(&mut rng)) } else { None };
+        let op = scripted.unwrap_or_else(|| generator.next(run.state(), ctx.now));
         log.push(Entry { ctx, op });
         let entry = &log[log.len() - 1];
         let applied = run.apply(entry)?;

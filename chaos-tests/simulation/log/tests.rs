@@ -80,6 +80,19 @@ fn days_of_joins_and_absences_prune_nodes_and_pass_on_names() {
 }
 
 #[test]
+fn revocations_that_take_several_entries_keep_the_invariants() {
+    let report = run(99);
+    assert_eq!(report.failure, None);
+    let mut state = State::default();
+    let has_pending_nodes = |entry: &Entry| {
+        let op = Some(entry.op.clone());
+        state.apply(&entry.ctx, &Command { op }).unwrap();
+        state.nodes().any(|node| node.is_pending)
+    };
+    assert!(report.log.iter().any(has_pending_nodes));
+}
+
+#[test]
 fn regression_files_keep_the_invariants() {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("log/regressions");
     for entry in fs::read_dir(dir).unwrap() {
