@@ -2,7 +2,9 @@
 //! their addresses, and routes that are approved automatically. Computed from the file, the users
 //! and one node; no rules are compiled.
 
-use std::collections::BTreeSet;
+mod matcher;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -14,14 +16,14 @@ use hydrascale_syntax::Position;
 use ipnet::IpNet;
 use serde_json::Value;
 
+use self::matcher::OwnerMatcher;
 use super::applications::{APP_CONNECTORS, Served};
 use super::document::Document;
 use super::funnel::IngressTags;
 use super::requestable::{InvalidParty, lasting_uses, matched_parties, stored_party};
 use super::selector::{LocatedSelector, Selector};
-use super::services::HostApproval;
+use super::services::{HostApproval, names_address};
 use crate::node_table::policy_users::{PolicyUsers, local_name};
-use crate::plan::term::{Term, fixed_addresses};
 use crate::selector::owner::Owner;
 
 /// Tag and route permissions of the policy in force.
@@ -62,8 +64,9 @@ impl Permissions {
         let mut entries = self.document.node_attrs.iter().filter(|attr| !attr.ip_pool.is_empty());
         let all: BTreeSet<&IpNet> = entries.clone().flat_map(|attr| &attr.ip_pool).collect();
         let is_any = |located: &LocatedSelector| located.selector == Selector::Any;
+        let mut matcher = self.matcher(owner);
         let own = entries
-            .find(|entry| entry.target.iter().any(is_any) || self.names(owner, &entry.target))
+            .find(|entry| entry.target.iter().any(is_any) || matcher.is_in(&entry.target))
             .map_or(&[][..], |attr| &attr.ip_pool);
         let others = all.iter().filter(|pool| !own.contains(pool));
         (!all.is_empty()).then(|| AddressPools {
@@ -151,32 +154,34 @@ impl Permissions {
     /// on. Tags own themselves. Users who manage the network own all tags.
     pub fn owned_tags(&self, owner: Owner<'_>) -> BTreeSet<&str> {
         let tag_owners = &self.document.names.tag_owners;
-        let is_direct = |tag: &String, selectors: &[LocatedSelector]| match owner {
-            Owner::User(user) if user.owns_all_tags() => true,
-            Owner::User(_) => self.names(owner, selectors),
-            Owner::Tags(tags) => tags.contains(tag) || self.names(owner, selectors),
-        };
-        let direct = tag_owners.iter().filter(|(tag, selectors)| is_direct(tag, selectors));
-        let mut owned: BTreeSet<&str> = direct.map(|(tag, _)| tag.as_str()).collect();
-        loop {
-            let is_owned = |selector: &Selector| matches!(selector, Selector::Tag(tag) if owned.contains(tag.as_str()));
-            let through = |located: &LocatedSelector| is_owned(&located.selector);
-            let more: Vec<&str> = tag_owners
-                .iter()
-                .filter(|(tag, selectors)| {
-                    !owned.contains(tag.as_str()) && selectors.iter().any(through)
-                })
-                .map(|(tag, _)| tag.as_str())
-                .collect();
-            if more.is_empty() {
-                return owned;
+        let mut matcher = self.matcher(owner);
+        let mut pending = Vec::new();
+        let mut by_owner: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for (tag, owners) in tag_owners {
+            let is_own = match owner {
+                Owner::User(user) => user.owns_all_tags(),
+                Owner::Tags(tags) => tags.contains(tag),
+            };
+            if is_own || matcher.is_in(owners) {
+                pending.push(tag.as_str());
+                continue;
             }
-            owned.extend(more);
+            for located in owners {
+                if let Selector::Tag(parent) = &located.selector {
+                    by_owner.entry(parent.as_str()).or_default().push(tag.as_str());
+                }
+            }
         }
+        let mut owned = BTreeSet::new();
+        while let Some(tag) = pending.pop() {
+            owned.insert(tag);
+            pending.extend(by_owner.remove(tag).unwrap_or_default());
+        }
+        owned
     }
 
-    fn names(&self, owner: Owner<'_>, selectors: &[LocatedSelector]) -> bool {
-        is_one_of(&self.document, &self.users, owner, selectors)
+    fn matcher<'a>(&'a self, owner: Owner<'a>) -> OwnerMatcher<'a> {
+        OwnerMatcher::new(owner, &self.document.names, &self.users)
     }
 
     /// Returns whether a node may host a service.
@@ -230,40 +235,31 @@ impl Permissions {
         if let Some((_, Value::Array(values))) = own.find(|(name, _)| *name == APP_CONNECTORS) {
             return Served::of(state, node, &values);
         }
+        let mut matcher = self.matcher(self.owner_of(node));
         let entries = self.document.node_attrs.iter();
         let lists = entries.filter_map(|entry| {
             let values = entry.app.get(APP_CONNECTORS)?;
-            self.targets(node, &entry.target).then_some(values)
+            let is_target =
+                self.has_address_of(node, &entry.target) || matcher.is_in(&entry.target);
+            is_target.then_some(values)
         });
         Served::of(state, node, lists.flatten())
     }
 
-    /// Returns true if one of the selectors names the owner or an address of a node.
-    fn targets(&self, node: &Node, selectors: &[LocatedSelector]) -> bool {
+    /// Returns true if one of the selectors names an address of a node.
+    fn has_address_of(&self, node: &Node, selectors: &[LocatedSelector]) -> bool {
         let own = [node.ipv4.map(IpAddr::from), node.ipv6.map(IpAddr::from)];
         let has_address = |located: &LocatedSelector| {
-            let term = Term::Named(located.selector.clone(), Vec::new());
-            let named = fixed_addresses(&term, &self.document.names);
-            named.is_some_and(|named| own.into_iter().flatten().any(|ip| named.contains(ip)))
+            let mut addresses = own.into_iter().flatten();
+            addresses.any(|ip| names_address(&located.selector, ip, &self.document.names))
         };
         let mut each = selectors.iter();
         each.any(|located| located.selector == Selector::Any || has_address(located))
-            || self.names(self.owner_of(node), selectors)
     }
 
     fn owner_of<'a>(&'a self, node: &'a Node) -> Owner<'a> {
         Owner::of(node.user_id.and_then(|id| self.users.user(id)), &node.tags)
     }
-}
-
-fn is_one_of(
-    document: &Document,
-    users: &PolicyUsers,
-    owner: Owner<'_>,
-    selectors: &[LocatedSelector],
-) -> bool {
-    let mut selectors = selectors.iter().map(|located| &located.selector);
-    selectors.any(|selector| owner.matches(selector, &document.names, users))
 }
 
 /// Returns the wanted routes that are approved automatically for nodes of this owner, sorted. A
@@ -276,16 +272,20 @@ pub(super) fn approved_routes(
     wanted: &[IpNet],
 ) -> Vec<IpNet> {
     let approvers = &document.auto_approvers;
-    let approves = |selectors: &[LocatedSelector]| is_one_of(document, users, owner, selectors);
+    let mut matcher = OwnerMatcher::new(owner, &document.names, users);
+    let approves_exit = matcher.is_in(&approvers.exit_node);
+    let approved: BTreeSet<IpNet> = approvers
+        .routes
+        .iter()
+        .filter_map(|(key, selectors)| matcher.is_in(selectors).then_some(*key))
+        .collect();
     let is_approved = |route: &IpNet| {
         if route.prefix_len() == 0 {
-            return approves(&approvers.exit_node);
+            return approves_exit;
         }
         let is_inside = state.is_tailnet_route(*route);
-        let covers =
-            |key: &IpNet| key.contains(route) && (!is_inside || state.is_tailnet_route(*key));
-        let mut keys = approvers.routes.iter();
-        keys.any(|(key, selectors)| covers(key) && approves(selectors))
+        let mut covering = std::iter::successors(Some(route.trunc()), IpNet::supernet);
+        covering.any(|key| approved.contains(&key) && (!is_inside || state.is_tailnet_route(key)))
     };
     let mut routes: Vec<IpNet> = wanted.iter().copied().filter(is_approved).collect();
     routes.sort_unstable();

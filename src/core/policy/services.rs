@@ -170,7 +170,8 @@ pub(super) fn addresses_in_sources(document: &Document, services: &[HostedServic
     AddressSet::of(addresses.copied().filter(is_named).map(Into::into))
 }
 
-fn names_address(selector: &Selector, ip: IpAddr, names: &Names) -> bool {
+/// Returns true if a selector is an address, a host or an ipset that contains `ip`.
+pub(super) fn names_address(selector: &Selector, ip: IpAddr, names: &Names) -> bool {
     match selector {
         Selector::Prefix(prefix) => prefix.contains(&ip),
         Selector::Host(name) => names.hosts.get(name).is_some_and(|prefix| prefix.contains(&ip)),

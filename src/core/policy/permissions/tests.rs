@@ -231,3 +231,13 @@ fn the_number_of_pools_is_limited() {
     parse(256).unwrap();
     assert!(parse(257).unwrap_err().to_string().contains("at most 256"));
 }
+
+/// With one pass over all tags for each link, this takes 450 million lookups.
+#[test]
+fn a_chain_of_30000_tag_owners_does_not_stall_requests() {
+    let links = (1..30_000).map(|link| format!(r#""tag:t{link}": ["tag:t{}"],"#, link - 1));
+    let text = format!(r#"{{"tagOwners": {{"tag:t0": [], {}}}}}"#, String::from_iter(links));
+    let permissions = permissions(&text, Vec::new());
+    assert_eq!(permissions.owned_tags(Owner::Tags(&texts(&["tag:t0"]))).len(), 30_000);
+    assert_eq!(permissions.owned_tags(Owner::Tags(&texts(&["tag:t29990"]))).len(), 10);
+}
