@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use hydrascale_policy::includes_sources;
 use hydrascale_types::tailcfg::{FilterRule, NetPortRange};
 
-/// Maximum number of pairs of an old and a new rule that are compared.
-const RULE_PAIRS_MAX: usize = 100_000;
+/// Maximum number of comparisons of entries; a longer comparison counts as narrowing.
+const STEPS_MAX: usize = 10_000_000;
 /// Entry of a filter that matches all addresses.
 const ANY: &str = "*";
 
@@ -17,7 +17,19 @@ pub(super) fn may_narrow(old: &[FilterRule], new: &[FilterRule]) -> bool {
     let rest = old.iter().skip(start);
     let end = rest.clone().rev().zip(new.iter().rev());
     let changed = rest.len() - end.take_while(|(a, b)| a == b).count();
-    changed * new.len() > RULE_PAIRS_MAX || !rest.take(changed).all(|rule| is_kept(rule, new))
+    let entries: usize = new.iter().map(|rule| rule.src_ips.len() + destinations(rule)).sum();
+    let steps = |rule: &FilterRule| rule.src_ips.len() * new.len() + entries;
+    let all_destinations: usize = new.iter().map(destinations).sum();
+    let total: usize = rest
+        .clone()
+        .take(changed)
+        .map(|rule| steps(rule) + destinations(rule) * all_destinations)
+        .sum();
+    total > STEPS_MAX || !rest.take(changed).all(|rule| is_kept(rule, new))
+}
+
+fn destinations(rule: &FilterRule) -> usize {
+    rule.dst_ports.as_ref().map_or(0, Vec::len) + rule.cap_grant.as_ref().map_or(0, Vec::len)
 }
 
 /// Returns true if the rules of a filter together allow everything that `old` allows.

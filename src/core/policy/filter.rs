@@ -35,7 +35,7 @@ pub(super) fn reduce(input: FilterInput<'_>, index: usize) -> Vec<FilterRule> {
     let Some(node) = input.table.node(index) else {
         return Vec::new();
     };
-    let subject = Subject { input, index, node };
+    let subject = Subject::new(input, index, node);
     let mut filter = FilterBuilder { input, merged: BTreeMap::new(), grants: BTreeMap::new() };
     for (number, rule) in input.plan.rules.iter().enumerate() {
         filter.add_rule(number, rule, &subject);
@@ -48,6 +48,8 @@ struct Subject<'a> {
     input: FilterInput<'a>,
     index: usize,
     node: &'a PolicyNode,
+    /// Addresses behind the node's subnet routes.
+    routed: AddressSet,
 }
 
 /// Sources of a filter rule.
@@ -202,28 +204,30 @@ pub(super) fn port_ranges<'a>(
     })
 }
 
-/// Returns true if a range of a destination concerns a node: the node has one of the addresses, a
-/// subnet route leads to them, or it is an exit node and they are on the internet.
-fn concerns(node: &PolicyNode, scope: &AddressScope, range: &Range) -> bool {
-    // A range of the internet can be joined with private addresses next to it.
-    let is_public = || match scope.is_internet {
-        true => internet().overlaps_range(range),
-        false => internet().covers_range(range),
-    };
-    node.is_in(range) || routes_to(node, range) || (!node.exits.is_empty() && is_public())
-}
-
-/// Returns true if a subnet route of the node overlaps the range.
-fn routes_to(node: &PolicyNode, range: &Range) -> bool {
-    let mut subnets = node.subnets.iter();
-    subnets.any(|route| range.overlaps_prefix(route))
-}
-
 fn cap_grant(dsts: Vec<IpNet>, caps: &Arc<Caps>) -> Option<CapGrant> {
     (!dsts.is_empty()).then(|| CapGrant { dsts, cap_map: (**caps).clone() })
 }
 
-impl Subject<'_> {
+impl<'a> Subject<'a> {
+    fn new(input: FilterInput<'a>, index: usize, node: &'a PolicyNode) -> Self {
+        Self { input, index, node, routed: AddressSet::of(node.subnets.iter().copied()) }
+    }
+
+    /// Returns true if a range of a destination concerns the node: the node has one of the addresses,
+    /// a subnet route leads to them, or it is an exit node and they are on the internet.
+    fn concerns(&self, scope: &AddressScope, range: &Range) -> bool {
+        // A range of the internet can be joined with private addresses next to it.
+        let is_public = || match scope.is_internet {
+            true => internet().overlaps_range(range),
+            false => internet().covers_range(range),
+        };
+        self.has_or_routes(range) || (!self.node.exits.is_empty() && is_public())
+    }
+
+    fn has_or_routes(&self, range: &Range) -> bool {
+        self.node.is_in(range) || self.routed.overlaps_range(range)
+    }
+
     fn ports(&self, target: &Target, connections: &Connections) -> Vec<NetPortRange> {
         let texts = match target {
             Target::Any => vec!["*".to_owned()],
@@ -244,11 +248,8 @@ impl Subject<'_> {
     /// Returns the part of a destination that concerns the node: its own addresses, ranges that its
     /// subnet routes overlap, and the internet on an exit node.
     fn relevant_entries(&self, scope: &AddressScope) -> Vec<String> {
-        let ranges = scope
-            .addresses
-            .ranges()
-            .filter(|range| concerns(self.node, scope, range))
-            .map(Range::text);
+        let ranges =
+            scope.addresses.ranges().filter(|range| self.concerns(scope, range)).map(Range::text);
         let own = self.named_addresses(scope);
         ranges.chain(own.iter().map(prefix_text)).collect()
     }
@@ -264,7 +265,8 @@ impl Subject<'_> {
     fn via_ports(&self, target: &ResolvedTerm, connections: &Connections) -> Vec<NetPortRange> {
         let scope = &target.scope;
         let exits = !self.node.exits.is_empty() && scope.is_internet;
-        let ranges = scope.addresses.ranges().filter(|range| routes_to(self.node, range) || exits);
+        let ranges =
+            scope.addresses.ranges().filter(|range| self.routed.overlaps_range(range) || exits);
         port_ranges(ranges.map(Range::text), connections).collect()
     }
 
@@ -302,13 +304,11 @@ impl Subject<'_> {
         }
         let scope = self.input.terms.union(terms);
         let mut dsts = self.named_addresses(&scope);
-        for prefix in scope.addresses.prefixes() {
+        let ranges = scope.addresses.ranges().filter(|range| self.has_or_routes(range));
+        for prefix in ranges.flat_map(Range::prefixes) {
             let own = self.node.addresses.iter().copied();
             dsts.extend(own.filter(|own| prefix.contains(own)).map(IpNet::from));
-            let mut subnets = self.node.subnets.iter();
-            let overlaps =
-                |route: &IpNet| route.contains(&prefix.addr()) || prefix.contains(&route.addr());
-            if subnets.any(overlaps) {
+            if self.routed.overlaps(&prefix) {
                 dsts.push(prefix);
             }
         }

@@ -30,6 +30,16 @@ pub(super) struct Source {
     pub(super) format: SourceFormat,
 }
 
+impl Source {
+    /// Returns the terms without [`Term::Subnets`], which ends a list that contains `*`.
+    pub(super) fn named_terms(&self) -> &[TermNo] {
+        match (self.format, self.terms.as_slice()) {
+            (SourceFormat::Separate, [named @ .., _]) => named,
+            (_, all) => all,
+        }
+    }
+}
+
 /// Format in which filters write a source list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum SourceFormat {

@@ -49,6 +49,8 @@ pub fn parse(text: &str) -> Result<Option<Value>, PolicyError> {
             max_buffered_comment_events: TEXT_BYTES_MAX / 4,
             max_nodes: TEXT_BYTES_MAX / 4,
             max_events: TEXT_BYTES_MAX / 2,
+            // Each alias of a string counts as a copy.
+            max_total_scalar_bytes: TEXT_BYTES_MAX,
         },
         alias_limits: serde_saphyr::alias_limits! {
             max_total_replayed_events: ALIASED_MAX,

@@ -38,6 +38,9 @@ const TEST_ATTRIBUTES_MAX: usize = 64;
 /// rule.
 const CHECKS_MAX: usize = 100_000;
 
+/// Number of steps for a byte of a message. Each message repeats the source of its test.
+const MESSAGE_BYTE_STEPS: usize = 4;
+
 /// Results of the tests of a policy.
 #[derive(Default)]
 pub(crate) struct Outcome {
@@ -207,6 +210,7 @@ struct Destination {
 
 impl TestRunner<'_> {
     fn fail(&mut self, at: Position, message: &str) {
+        self.effort.spend(message.len(), MESSAGE_BYTE_STEPS);
         let message = message.to_owned();
         self.outcome.failures.push(PolicyError { at, message });
     }
@@ -256,6 +260,7 @@ impl TestRunner<'_> {
                      that part, test its members one by one",
                     connection()
                 );
+                self.effort.spend(message.len(), MESSAGE_BYTE_STEPS);
                 let at = test.at;
                 return self.outcome.warnings.push(PolicyError { at, message });
             }

@@ -22,6 +22,9 @@ const IPSET_RANGES_NAMED_MAX: usize = 1_000_000;
 /// Maximum length of a chain of ipsets that name each other; each link uses stack space.
 const IPSET_DEPTH_MAX: usize = 32;
 
+/// Maximum length of a name in a message that can repeat for each item of a list.
+const SHOWN_NAME_BYTES_MAX: usize = 256;
+
 /// Ipsets that are not resolved yet, by name.
 type PendingIpsets<'v> = BTreeMap<&'v str, &'v Member>;
 
@@ -57,7 +60,7 @@ impl Decoder<'_> {
     }
 
     fn group_members(&mut self, member: &Member) -> Vec<Text> {
-        let name = &member.key;
+        let name = shortened(&member.key);
         let items = match &member.value.kind {
             Kind::Array(items) => items.as_slice(),
             Kind::Null => &[],
@@ -140,8 +143,10 @@ impl Decoder<'_> {
         }
         for member in members {
             let texts = self.each(&member.value, Self::text);
-            let owners =
-                texts.into_iter().filter_map(|text| self.tag_owner(&member.key, text)).collect();
+            let owners = texts
+                .into_iter()
+                .filter_map(|text| self.tag_owner(shortened(&member.key), text))
+                .collect();
             if let Some(entry) = self.names.tag_owners.get_mut(&member.key) {
                 *entry = owners;
             }
@@ -194,20 +199,21 @@ impl Decoder<'_> {
         let mut edits = Vec::with_capacity(lines.len());
         let mut adds_internet = false;
         for line in lines {
+            if self.ipset_ranges_named > IPSET_RANGES_NAMED_MAX {
+                break;
+            }
             let (removes, target) = match line.text.split_once(' ') {
                 Some(("remove", target)) => (true, target.trim()),
                 Some(("add", target)) => (false, target.trim()),
                 _ => (false, line.text.as_str()),
             };
-            let Some(addresses) = self.ipset_target(&member.key, line.at, target, pending, depth)
+            let Some(addresses) =
+                self.ipset_target(shortened(&member.key), line.at, target, pending, depth)
             else {
                 continue;
             };
             let ranges = addresses.ranges().count();
             self.ipset_ranges_named = self.ipset_ranges_named.saturating_add(ranges);
-            if self.ipset_ranges_named > IPSET_RANGES_NAMED_MAX {
-                break;
-            }
             adds_internet |= !removes && self.names.internet_ipsets.contains(target);
             edits.push(Edit::of(removes, addresses));
         }
@@ -330,6 +336,10 @@ pub(crate) fn tag_warning(tag: &str) -> Option<String> {
              dashes; an administrator or a pre-auth key can set it"
         )
     })
+}
+
+fn shortened(name: &str) -> &str {
+    &name[..name.floor_char_boundary(SHOWN_NAME_BYTES_MAX)]
 }
 
 fn group_member(group: &str, user: &str) -> Result<(), NameError> {

@@ -8,11 +8,11 @@ use hydrascale_types::tailcfg::{FilterRule, NetPortRange, PortRange};
 use hydrascale_types::{NodeId, UserId};
 
 use super::Engine;
-use crate::filter::sources::texts;
-use crate::plan::{Rule, Source, Target};
+use crate::plan::{Rule, Source, SourceFormat, Target};
 use crate::selector::Selector;
 use crate::selector::owner::Owner;
 use crate::selector::resolved_terms::named_users;
+use crate::sets::address_scope::filter_entries;
 
 const DNS_PORT: u16 = 53;
 const TCP: u8 = 6;
@@ -57,17 +57,21 @@ impl Engine {
     /// Returns the filter rule that admits these queries. They arrive at the peer API, where the
     /// client checks its filter for TCP to `0.0.0.0:53`.
     pub fn query_rule(&self, connector: NodeId) -> Option<FilterRule> {
-        let sources: BTreeSet<String> = self
-            .dns_sources(connector)
-            .flat_map(|source| texts(source, &self.terms, &self.table))
-            .collect();
+        // One list for all rules, so that each node is formatted once.
+        let lists = BTreeSet::from_iter(self.dns_sources(connector));
+        let terms = BTreeSet::from_iter(lists.iter().flat_map(|list| list.terms.iter().copied()));
+        let union = self.terms.union(&Vec::from_iter(terms));
+        let sources = match lists.iter().any(|list| list.format == SourceFormat::Any) {
+            true => vec!["*".to_owned()],
+            false => filter_entries(&union.addresses, &union.node_addresses(&self.table)),
+        };
         let port = NetPortRange {
             ip: "0.0.0.0".to_owned(),
             ports: PortRange { first: DNS_PORT, last: DNS_PORT },
         };
         (!sources.is_empty()).then(|| FilterRule {
             ip_proto: vec![TCP.into()],
-            ..FilterRule::ports(sources.into_iter().collect(), vec![port])
+            ..FilterRule::ports(sources, vec![port])
         })
     }
 

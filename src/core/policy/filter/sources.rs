@@ -12,6 +12,9 @@ use crate::sets::address_set::AddressSet;
 use crate::sets::node_set::NodeSet;
 use crate::visibility::ClassInput;
 
+/// Number of nodes and routes up to which lists are compared as text.
+const FORMATTED_MAX: usize = 64;
+
 /// Groups of source lists that are equal in a tailnet; the rules of equal lists are merged.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Sources {
@@ -24,12 +27,14 @@ pub(crate) struct Sources {
     first: BTreeMap<(SourceNo, Option<u8>), usize>,
 }
 
-/// Content of a source list: equal exactly if filters write the lists alike.
+/// Content of a source list: equal only if the lists have the same addresses.
 #[derive(PartialEq, Eq, Hash)]
 enum SourceContent {
     /// Nodes with all their addresses, and no other addresses.
     Nodes(NodeSet),
     Texts(Vec<String>),
+    /// A long list, and whether it also has all subnet routes.
+    Unformatted(NodeSet, AddressSet, bool),
 }
 
 impl Sources {
@@ -164,7 +169,7 @@ fn content_hash(content: &SourceContent) -> u64 {
             };
             nodes.words().iter().fold(0, mix).hash(&mut hasher);
         }
-        SourceContent::Texts(texts) => texts.hash(&mut hasher),
+        SourceContent::Texts(_) | SourceContent::Unformatted(..) => content.hash(&mut hasher),
     }
     hasher.finish()
 }
@@ -175,6 +180,13 @@ fn content(source: &Source, terms: &ResolvedTerms, table: &NodeTable) -> SourceC
         if let Some(nodes) = all_nodes(union, table) {
             return SourceContent::Nodes(nodes);
         }
+    }
+    let has_routes = source.format == SourceFormat::Separate;
+    let routes = if has_routes { table.approved_routes.routes.len() } else { 0 };
+    let nodes: usize = terms.each(source.named_terms()).map(|term| term.scope.nodes.len()).sum();
+    if source.format != SourceFormat::Any && nodes + routes > FORMATTED_MAX {
+        let union = terms.union(source.named_terms());
+        return SourceContent::Unformatted(union.nodes, union.addresses, has_routes);
     }
     SourceContent::Texts(texts(source, terms, table))
 }

@@ -22,7 +22,10 @@ impl FunnelPorts {
             .into_iter()
             .filter(|name| Self::is_attribute(name))
             .map(|name| Self::parse(name).unwrap_or_default());
-        lists.reduce(|all, list| Self(&all.0 | &list.0))
+        lists.reduce(|mut all, list| {
+            all.0.extend(list.0);
+            all
+        })
     }
 
     pub(super) fn standard() -> Self {

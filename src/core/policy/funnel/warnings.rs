@@ -20,7 +20,8 @@ pub(crate) fn funnel_warnings(document: &Document) -> Vec<PolicyError> {
                 warn(*at, format!("{name:?} allows no port: {advice}"));
             }
         }
-        for target in entry.target.iter().filter(|_| names(entry, FUNNEL_INGRESS)) {
+        let is_ingress = names(entry, FUNNEL_INGRESS);
+        for target in entry.target.iter().filter(|_| is_ingress) {
             if !matches!(target.selector, Selector::Tag(_)) {
                 let text = &target.text;
                 warn(

@@ -7,6 +7,9 @@ use hydrascale_types::UserId;
 
 use crate::selector::Role;
 
+/// Maximum number of users that are listed for an ambiguous name.
+const NAMESAKES_MAX: usize = 32;
+
 /// The users of a tailnet; by default they are not known. Cloning is cheap.
 #[derive(Clone, Debug, Default)]
 pub struct PolicyUsers {
@@ -39,7 +42,7 @@ impl PolicyUsers {
     }
 
     /// Returns the users that a name in a policy matches: the user with this identity at the
-    /// identity provider, else all users with this email address or name.
+    /// identity provider, else the users with this email address or name.
     pub(crate) fn named(&self, token: &str) -> Vec<&User> {
         let token = local_name(token);
         // An empty name must not match the users who have none.
@@ -48,7 +51,7 @@ impl PolicyUsers {
         }
         match self.find(UserKey::Identity(token.to_owned())).next() {
             Some(user) => vec![user],
-            None => self.find(UserKey::Name(token.to_owned())).collect(),
+            None => self.find(UserKey::Name(token.to_owned())).take(NAMESAKES_MAX).collect(),
         }
     }
 

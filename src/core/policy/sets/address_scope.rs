@@ -1,12 +1,15 @@
 //! Address scopes: what a selector matches, as nodes and addresses.
 
-use ipnet::IpNet;
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
-use super::address_set::AddressSet;
+use super::address_set::{AddressSet, Range};
 use super::node_set::NodeSet;
 use super::ranges::tailnet_addresses;
 use crate::node_table::NodeTable;
 use crate::node_table::approved_routes::ApprovedRoutes;
+
+/// Number of routes that can be scanned in the time of the lookups for one range.
+const LOOKUPS_PER_RANGE: usize = 128;
 
 /// Set of nodes, each with all its addresses, and of addresses that are named directly.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -119,14 +122,40 @@ fn without_others(addresses: &AddressSet, table: &NodeTable, allowed: &NodeSet) 
 impl ApprovedRoutes {
     /// Returns the routes with an address that is also in the scope.
     pub(crate) fn overlapping(&self, scope: &AddressScope, table: &NodeTable) -> NodeSet {
-        let routes = self.routes.iter().enumerate();
-        let overlapping = routes.filter(|(_, approved)| {
-            scope.addresses.overlaps(&approved.route)
-                // Clients use an exit node only if it has the default routes of both families.
-                || (approved.is_exit() && scope.is_internet)
-                || (approved.is_exit() && has_family(scope, table, &approved.route))
-        });
-        NodeSet::of(overlapping.map(|(number, _)| number))
+        let mut found = NodeSet::default();
+        if scope.addresses.ranges().len() * LOOKUPS_PER_RANGE < self.routes.len() {
+            scope.addresses.ranges().for_each(|range| self.add_overlapping(range, &mut found));
+        } else {
+            let routes = self.routes.iter().enumerate();
+            let overlapping =
+                routes.filter(|(_, approved)| scope.addresses.overlaps(&approved.route));
+            overlapping.for_each(|(number, _)| found.insert(number));
+        }
+        // Clients use an exit node only if it has the default routes of both families.
+        for route in [IpNet::V4(Ipv4Net::default()), IpNet::V6(Ipv6Net::default())] {
+            if let Some(number) = self.number(&route)
+                && (scope.is_internet || has_family(scope, table, &route))
+            {
+                found.insert(number);
+            }
+        }
+        found
+    }
+
+    /// Adds the routes that begin inside a range, and those that contain its first address.
+    fn add_overlapping(&self, range: &Range, found: &mut NodeSet) {
+        let (first, last) = range.ends();
+        // The exit routes come before all others.
+        let start = self
+            .routes
+            .partition_point(|approved| approved.is_exit() || approved.route.addr() < first);
+        let end = self
+            .routes
+            .partition_point(|approved| approved.is_exit() || approved.route.addr() <= last);
+        let containing = std::iter::successors(Some(IpNet::from(first)), IpNet::supernet);
+        for number in containing.filter_map(|route| self.number(&route)).chain(start..end) {
+            found.insert(number);
+        }
     }
 }
 

@@ -56,10 +56,6 @@ impl Range {
         self.is_v6 == is_v6 && self.first <= bits && bits <= self.last
     }
 
-    pub(crate) fn overlaps_prefix(&self, prefix: &IpNet) -> bool {
-        self.overlaps(&Self::of(prefix))
-    }
-
     /// Returns the fewest prefixes that cover exactly the range.
     pub(crate) fn prefixes(&self) -> Vec<IpNet> {
         match (self.address(self.first), self.address(self.last)) {

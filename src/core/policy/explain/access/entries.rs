@@ -94,11 +94,22 @@ impl Entries {
     }
 
     fn add_rule<'a>(&mut self, rule: &Rule<'a>, hosts: &mut HostResolver<'a>) {
+        let is_new =
+            |named: &&RuleSelector<'a>| !hosts.sources.contains_key(&(named.text, rule.postures));
+        self.effort += rule.src.iter().filter(is_new).count() * hosts.steps();
+        self.is_cut |= self.effort > EFFORT_MAX;
+        if self.is_cut {
+            return;
+        }
         let source = |named: &RuleSelector<'a>| (named.text.into(), hosts.source(named, rule));
         let sources: Vec<(Arc<str>, _)> = rule.src.iter().map(source).collect();
         let names = rule.app.map(capability_names).unwrap_or_default();
         let postures: Arc<[String]> = rule.postures.into();
         for destination in &rule.dst {
+            if !hosts.destinations.contains_key(&(destination.named.text, rule.via)) {
+                self.effort += hosts.steps();
+                self.is_cut |= self.effort > EFFORT_MAX;
+            }
             if self.is_cut || sources.is_empty() {
                 return;
             }
@@ -191,6 +202,11 @@ impl<'a> HostResolver<'a> {
             sources: BTreeMap::new(),
             destinations: BTreeMap::new(),
         }
+    }
+
+    /// Returns the effort of resolving a new selector, which copies all routes several times.
+    fn steps(&self) -> usize {
+        4 * self.table.approved_routes.routes.len()
     }
 
     fn source(&mut self, named: &RuleSelector<'a>, rule: &Rule<'a>) -> Arc<Hosts> {
