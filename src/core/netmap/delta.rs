@@ -392,7 +392,9 @@ impl Delta {
             || difference.is_some_and(|difference| difference.may_change_ssh_policy(new, id))
         {
             let ssh_policy = self.after.ssh_policy(id);
-            if self.before.ssh_policy(id) != ssh_policy {
+            if self.before.ssh_policy(id) != ssh_policy
+                || (self.before.runs_ssh(id) && old.trims_ssh_policy(id))
+            {
                 builder.message.ssh_policy = Some(ssh_policy);
             }
         }
@@ -405,7 +407,8 @@ impl Delta {
         let may_differ = before.connectors.contains(id) != after.connectors.contains(id)
             || difference.is_some_and(|difference| difference.may_change_filter(&after.engine, id));
         let filters = may_differ.then(|| (before.filter(id), after.filter(id)));
-        filters.filter(|(old, new)| old != new)
+        // The client may have other sources of a trimmed filter than `old` has.
+        filters.filter(|(old, new)| old != new || before.engine.trims_filter(id))
     }
 
     /// Adds the viewer's node if its attributes, old and new, differ, and its DNS configuration if

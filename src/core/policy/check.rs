@@ -2,7 +2,6 @@
 
 mod offline;
 mod run_tests;
-mod size;
 pub(crate) mod spelling;
 
 use std::collections::BTreeSet;
@@ -15,8 +14,9 @@ use hydrascale_types::Timestamp;
 
 pub use self::offline::{OfflineCheck, check_offline};
 use self::run_tests::Outcome;
-use self::size::Size;
+pub(crate) use self::run_tests::tested;
 use super::attributes::{DISABLE_HYBRID_HANDSHAKES, disables_hybrid_handshakes, harm, risk};
+use super::budget::admission::admit;
 use super::document::{Document, Text, tag_warning};
 use super::funnel::funnel_warnings;
 use super::node_table::NodeTable;
@@ -100,7 +100,7 @@ pub fn check(text: &str, state: &State) -> Result<Warnings, PolicyErrors> {
         true => run_tests::run(document, term_entries, &NodeTable::for_tests(state)),
         false => Outcome::default(),
     };
-    let (document, mut warnings) = validate(text, &PolicyUsers::of(state), run)?;
+    let (document, mut warnings) = validate(text, &PolicyUsers::of(state), Some(state), run)?;
     warnings.0.extend(replaced_regions(&document, state));
     warnings.0.extend(missing_services(&document, state));
     let mut errors = PolicyErrors::default();
@@ -185,6 +185,7 @@ fn general_error(message: impl Into<String>) -> PolicyError {
 fn validate(
     text: &str,
     users: &PolicyUsers,
+    state: Option<&State>,
     run: impl FnOnce(&Document, usize) -> Outcome,
 ) -> Result<(Document, Warnings), PolicyErrors> {
     let mut errors = hidden_characters(text);
@@ -194,7 +195,7 @@ fn validate(
         // The other errors may follow from these characters, and could not be understood.
         Err(_) => return Err(errors),
     };
-    let term_entries = Size::of(&document)?.term_entries();
+    let usage = admit(&document, state)?;
     for Text { at, text: name } in document.node_attrs.iter().flat_map(|entry| &entry.names) {
         if let Some(reason) = harm(name) {
             errors.push(*at, format!("nodeAttrs: remove {name:?}: {reason}"));
@@ -204,7 +205,8 @@ fn validate(
         errors.push(error.at, error.message.clone());
     }
     let mut warnings = warnings(&document, users);
-    let outcome = run(&document, term_entries);
+    warnings.0.extend(usage.warning(&document));
+    let outcome = run(&document, usage.term_entries());
     outcome.report(&mut errors);
     warnings.0.extend(outcome.warnings);
     warnings.0.sort_by_key(|warning| warning.at);
@@ -218,7 +220,7 @@ pub(super) fn check_for(
     table: NodeTable,
 ) -> Result<(super::Engine, Warnings), PolicyErrors> {
     let run = |document: &Document, size| run_tests::run(document, size, &table);
-    let (document, warnings) = validate(text, &table.users, run)?;
+    let (document, warnings) = validate(text, &table.users, None, run)?;
     Ok((super::Engine::compile(document.into(), table), warnings))
 }
 

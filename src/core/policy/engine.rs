@@ -15,6 +15,7 @@ use hydrascale_types::NodeId;
 use hydrascale_types::tailcfg::{CapMap, FilterRule, SshPolicy};
 use ipnet::IpNet;
 
+use super::budget::allowance::Allowance;
 use super::document::Document;
 use super::funnel::Funnel;
 use super::login::LoginDecision;
@@ -318,26 +319,37 @@ impl Engine {
         })
     }
 
-    /// Returns the packet filter of a node.
-    pub fn filter(&self, node: NodeId) -> Vec<FilterRule> {
-        let input = filter::FilterInput {
+    pub(super) fn filter_input(&self) -> filter::FilterInput<'_> {
+        filter::FilterInput {
             plan: &self.plan,
             terms: &self.terms,
             sources: &self.sources,
             table: &self.table,
+        }
+    }
+
+    /// Returns the packet filter of a node, as far as it fits the budget.
+    pub fn filter(&self, node: NodeId) -> Vec<FilterRule> {
+        let Some(index) = self.table.index(node) else {
+            return Vec::new();
         };
-        let index = self.table.index(node);
-        let mut filter = index.map_or_else(Vec::new, |index| filter::reduce(input, index));
-        filter.extend(self.service_filter(node));
+        let demands = filter::demands(self, index);
+        let allowance = Allowance::of(self, index, &demands);
+        let mut filter = filter::reduce(self.filter_input(), index, &allowance);
+        filter.extend(self.service_filter(node, &allowance));
         self.add_recorder_addresses(&mut filter);
+        if allowance.drops_recorders(&demands) {
+            filter.extend(self.recording_requirement(index));
+        }
         filter
     }
 
-    /// Returns the SSH policy of a node.
+    /// Returns the SSH policy of a node, as far as it fits the budget.
     pub fn ssh_policy(&self, node: NodeId) -> SshPolicy {
         let index = self.table.index(node);
         index.map_or_else(SshPolicy::default, |index| {
-            login::policy(&self.plan.login_rules, &self.terms, &self.table, index)
+            let allowance = Allowance::of(self, index, &login::demands(self, index));
+            login::policy(&self.plan, &self.terms, &self.table, index, &allowance)
         })
     }
 
@@ -375,7 +387,7 @@ impl Engine {
 
 /// Returns the policy in force; if this version cannot parse it, a document that allows nothing,
 /// and the errors.
-fn in_force(state: &State) -> (Arc<Document>, Option<Arc<PolicyErrors>>) {
+pub(super) fn in_force(state: &State) -> (Arc<Document>, Option<Arc<PolicyErrors>>) {
     let text = state.policy().map_or("", |policy| policy.text.as_str());
     match Document::parse(text, &PolicyUsers::default()) {
         Ok(document) => (Arc::new(document), None),

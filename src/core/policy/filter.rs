@@ -1,5 +1,6 @@
 //! Packet filter of a node: the tailnet's rules, reduced to what concerns the node.
 
+mod demands;
 pub(crate) mod source_sets;
 pub(crate) mod sources;
 
@@ -10,7 +11,9 @@ use std::sync::Arc;
 use hydrascale_types::tailcfg::{CapGrant, FilterRule, NetPortRange, PortRange};
 use ipnet::IpNet;
 
+pub(crate) use self::demands::demands;
 use self::sources::{Sources, is_empty, texts};
+use super::budget::allowance::Allowance;
 use super::node_table::NodeTable;
 use super::plan::{Caps, Connections, Plan, Rule, SourceNo, Target};
 use crate::node_table::policy_node::PolicyNode;
@@ -31,16 +34,22 @@ pub(super) struct FilterInput<'a> {
 
 /// Returns the packet filter of the node at this index
 /// (`tailcfg.MapResponse.PacketFilters["base"]`).
-pub(super) fn reduce(input: FilterInput<'_>, index: usize) -> Vec<FilterRule> {
+pub(super) fn reduce(
+    input: FilterInput<'_>,
+    index: usize,
+    allowance: &Allowance,
+) -> Vec<FilterRule> {
     let Some(node) = input.table.node(index) else {
         return Vec::new();
     };
     let subject = Subject::new(input, index, node);
     let mut filter = FilterBuilder { input, merged: BTreeMap::new(), grants: BTreeMap::new() };
-    for (number, rule) in input.plan.rules.iter().enumerate() {
-        filter.add_rule(number, rule, &subject);
+    for (number, (rule, origin)) in input.plan.rules.iter().zip(&input.plan.origins).enumerate() {
+        if !allowance.omits(*origin) {
+            filter.add_rule(number, rule, &subject);
+        }
     }
-    filter.finish()
+    filter.finish(allowance)
 }
 
 /// Node for which a filter is computed.
@@ -76,13 +85,13 @@ impl FilterBuilder<'_> {
             Rule::Ports { source, connections, targets } => {
                 let targets = targets.iter();
                 let ports = targets.flat_map(|target| subject.ports(target, connections));
-                self.merge(number, *source, connections, ports.collect());
+                self.merge(number, *source, connections, ports);
             }
             Rule::Via { source, connections, targets, via } => {
                 if subject.node.has_tag(via) {
                     let targets = self.input.terms.each(targets);
                     let ports = targets.flat_map(|target| subject.via_ports(target, connections));
-                    self.merge(number, *source, connections, ports.collect());
+                    self.merge(number, *source, connections, ports);
                 }
             }
             Rule::SelfPorts { source, connections } => {
@@ -125,12 +134,12 @@ impl FilterBuilder<'_> {
         number: usize,
         source: SourceNo,
         connections: &Connections,
-        ports: Vec<NetPortRange>,
+        ports: impl Iterator<Item = NetPortRange>,
     ) {
         let FilterInput { plan, terms, .. } = self.input;
-        if !ports.is_empty() && !is_empty(plan, terms, source) {
+        if !is_empty(plan, terms, source) {
             let from = FilterSource::List(self.input.sources.same(source));
-            self.merge_from(number, from, connections, ports);
+            self.merge_from(number, from, connections, ports.collect());
         }
     }
 
@@ -167,27 +176,26 @@ impl FilterBuilder<'_> {
         }
     }
 
-    fn finish(self) -> Vec<FilterRule> {
+    fn finish(self, allowance: &Allowance) -> Vec<FilterRule> {
         let FilterInput { plan, terms, table, .. } = self.input;
-        let texts = |from: FilterSource| match from {
-            FilterSource::List(source) => {
-                let source = plan.sources.get(source);
-                source.map(|source| texts(source, terms, table)).unwrap_or_default()
-            }
+        let texts = |from: FilterSource, is_merged: bool| match from {
+            FilterSource::List(source) => allowance
+                .sources(source, is_merged)
+                .or_else(|| Some(texts(plan.sources.get(source)?, terms, table)))
+                .unwrap_or_default(),
             FilterSource::Nodes(nodes) => {
                 let addresses = AddressScope::nodes(nodes).node_addresses(table);
                 filter_entries(&AddressSet::default(), &addresses)
             }
         };
         let merged = self.merged.into_iter().map(|((from, protocol), (number, ports))| {
-            let mut rule = FilterRule::ports(texts(from), ports);
+            let mut rule = FilterRule::ports(texts(from, true), ports);
             rule.ip_proto = protocol.map(i32::from).into_iter().collect();
             (number, rule)
         });
-        let grants = self
-            .grants
-            .into_iter()
-            .map(|(number, (from, grants))| (number, FilterRule::grant(texts(from), grants)));
+        let grants = self.grants.into_iter().map(|(number, (from, grants))| {
+            (number, FilterRule::grant(texts(from, false), grants))
+        });
         let mut all: Vec<_> = merged.chain(grants).collect();
         all.sort_by_key(|(number, _)| *number);
         all.into_iter().map(|(_, rule)| rule).collect()
@@ -263,11 +271,13 @@ impl<'a> Subject<'a> {
     }
 
     fn via_ports(&self, target: &ResolvedTerm, connections: &Connections) -> Vec<NetPortRange> {
+        port_ranges(self.via_ranges(target).map(Range::text), connections).collect()
+    }
+
+    fn via_ranges<'t>(&self, target: &'t ResolvedTerm) -> impl Iterator<Item = &'t Range> {
         let scope = &target.scope;
         let exits = !self.node.exits.is_empty() && scope.is_internet;
-        let ranges =
-            scope.addresses.ranges().filter(|range| self.routed.overlaps_range(range) || exits);
-        port_ranges(ranges.map(Range::text), connections).collect()
+        scope.addresses.ranges().filter(move |range| self.routed.overlaps_range(range) || exits)
     }
 
     /// Returns the owner's nodes that are among the sources, and all nodes of the owner; `None` if

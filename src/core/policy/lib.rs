@@ -9,6 +9,7 @@
 
 mod applications;
 mod attributes;
+mod budget;
 mod check;
 mod difference;
 mod document;

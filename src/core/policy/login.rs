@@ -1,6 +1,7 @@
 //! SSH policies: which nodes may log in to a node, and as which local users.
 
 mod decision;
+mod size;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -8,14 +9,18 @@ use std::time::Duration;
 
 pub use self::decision::LoginDecision;
 pub(super) use self::decision::decide;
+pub(super) use self::size::{demands, policy_bytes};
 use hydrascale_state::email_domain;
 use hydrascale_types::UserId;
 use hydrascale_types::tailcfg::{
     SshAction, SshPolicy, SshPrincipal, SshRecorderFailureAction, SshRule as WireRule,
 };
 
+use super::budget::allowance::Allowance;
+use super::budget::share::Share;
 use super::document::localpart_domain;
 use super::node_table::NodeTable;
+use super::plan::Plan;
 use super::recorders;
 use crate::node_table::policy_node::PolicyNode;
 use crate::plan::term::TermNo;
@@ -53,19 +58,38 @@ pub(super) struct LoginRule {
 
 /// Returns the SSH policy of the node at this index.
 pub(super) fn policy(
-    rules: &[LoginRule],
+    plan: &Plan,
     terms: &ResolvedTerms,
     table: &NodeTable,
     index: usize,
+    allowance: &Allowance,
 ) -> SshPolicy {
     let Some(node) = table.node(index) else {
         return SshPolicy::default();
     };
-    let rules = rules
-        .iter()
-        .filter(|rule| rule.concerns(terms, index, node))
-        .filter_map(|rule| ResolvedRule::of(rule, terms, table));
-    SshPolicy { rules: rules.flat_map(|rule| rule.rules_for(index, node)).collect() }
+    // The first matching rule decides. The sources of an omitted rule must not get a later rule that
+    // lacks its check or its recorders, or that accepts other variables.
+    let mut omitted = NodeSet::default();
+    let mut restricted = NodeSet::default();
+    let mut rules = Vec::new();
+    let all = plan.login_rules.iter().zip(&plan.login_origins);
+    for (rule, origin) in all.filter(|(rule, _)| rule.concerns(terms, index, node)) {
+        let sources = rule.sources_for(terms, table, index, allowance.share.as_ref());
+        let is_restrictive = rule.check_period.is_some() || !rule.recorder.is_empty();
+        let lost = match (allowance.omits(*origin), rule.accept_env.is_empty()) {
+            (true, _) => sources.clone(),
+            (false, true) => sources.intersection(&restricted),
+            (false, false) => sources.intersection(&omitted),
+        };
+        omitted.add(&lost);
+        if is_restrictive {
+            restricted.add(&lost);
+        }
+        if let Some(resolved) = ResolvedRule::of(rule, &sources.without(&lost), terms, table) {
+            rules.extend(resolved.rules_for(index, node));
+        }
+    }
+    SshPolicy { rules }
 }
 
 /// Returns true if the node at this index is a destination of a rule.
@@ -81,27 +105,6 @@ pub(super) fn is_destination(
         terms.any_match(&rule.dst, index)
             || (rule.is_self && owned.iter().any(|own| terms.any_match(&rule.src, *own)))
     })
-}
-
-/// Returns the number of nodes, terms and users that [`policy`] processes for the node at this
-/// index.
-pub(super) fn policy_size(
-    rules: &[LoginRule],
-    terms: &ResolvedTerms,
-    table: &NodeTable,
-    index: usize,
-) -> usize {
-    let size = |rule: &LoginRule| {
-        let node = table.node(index);
-        if !node.is_some_and(|node| rule.concerns(terms, index, node)) {
-            return 1;
-        }
-        let texts = rule.users.len() + rule.accept_env.len();
-        // With local parts, each user gets rules of their own.
-        let each = if rule.has_localparts() { 1 + texts } else { 1 };
-        rule.src.len() + texts + terms.matched_nodes(&rule.src).len() * each
-    };
-    rules.iter().map(size).sum()
 }
 
 /// Returns a key that determines the SSH policy of a node: nodes with equal keys have equal
@@ -138,6 +141,26 @@ impl LoginRule {
         terms.any_match(&self.dst, index)
             || (self.is_self && node.owner.is_some())
             || (self.has_localparts() && terms.any_match(&self.src, index))
+    }
+
+    /// Returns the sources that the SSH policy of the node at this index lists.
+    pub(super) fn sources_for(
+        &self,
+        terms: &ResolvedTerms,
+        table: &NodeTable,
+        index: usize,
+        share: Option<&Share>,
+    ) -> NodeSet {
+        let mut sources = terms.matched_nodes(&self.src);
+        if !terms.any_match(&self.dst, index) {
+            let owner = table.node(index).and_then(|node| node.owner);
+            let owned = owner.map_or(&[][..], |owner| table.owned(owner));
+            sources = sources.intersection(&NodeSet::of(owned.iter().copied().chain([index])));
+        }
+        match share {
+            Some(share) => sources.intersection(&share.nodes),
+            None => sources,
+        }
     }
 
     /// Returns the login user that a user gets from their email address.
@@ -198,14 +221,18 @@ struct ResolvedRule<'a> {
 
 impl<'a> ResolvedRule<'a> {
     /// Resolves a rule; `None` if no node is among the sources.
-    fn of(rule: &'a LoginRule, terms: &'a ResolvedTerms, table: &NodeTable) -> Option<Self> {
-        let src = terms.matched_nodes(&rule.src);
+    fn of(
+        rule: &'a LoginRule,
+        src: &NodeSet,
+        terms: &'a ResolvedTerms,
+        table: &NodeTable,
+    ) -> Option<Self> {
         if src.is_empty() {
             return None;
         }
         let mut by_user: BTreeMap<UserId, Vec<SshPrincipal>> = BTreeMap::new();
         let mut tagged = Vec::new();
-        for node in table.nodes_at(&src) {
+        for node in table.nodes_at(src) {
             if let Some(owner) = node.owner {
                 by_user.entry(owner).or_default().extend(principals(node));
             }

@@ -15,9 +15,12 @@ pub(crate) mod term;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+pub(super) use self::planner::companions;
 pub(super) use self::rule::{Caps, Connections, Rule, SourceNo, Target};
 use self::term::{Term, TermNo};
 use super::attributes::AttributeGrant;
+use super::budget::RuleId;
+use super::budget::admission::Omitted;
 use super::login::LoginRule;
 use super::services::PlannedService;
 use crate::sets::address_set::AddressSet;
@@ -77,6 +80,10 @@ pub(super) struct Plan {
     pub(super) terms: Vec<Term>,
     pub(super) sources: Vec<Source>,
     pub(super) rules: Vec<Rule>,
+    /// For each of the rules, the rule of the file from which it comes.
+    pub(super) origins: Vec<RuleId>,
+    /// Rules of the file that are too expensive to compile.
+    pub(super) omitted: Omitted,
     /// For each term, the terms that a rule links it with, as source or as destination. Nodes that
     /// may connect in one direction see each other in both.
     /// Sorted lists: sets of bits would take memory in proportion to the square of the terms.
@@ -90,6 +97,8 @@ pub(super) struct Plan {
     /// Terms that determine peers: nodes that are in the same of these terms see the same peers.
     pub(super) signature_terms: NodeSet,
     pub(super) login_rules: Vec<LoginRule>,
+    /// Like [`Self::origins`], for the SSH rules.
+    pub(super) login_origins: Vec<RuleId>,
     /// Terms of the recorders that capabilities name, by tag.
     pub(super) capability_recorders: BTreeMap<String, TermNo>,
     pub(super) attribute_grants: Vec<AttributeGrant>,

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use hydrascale_types::tailcfg::FilterRule;
-use serde_json::Value;
+use hydrascale_types::tailcfg::{CapGrant, FilterRule};
+use serde_json::{Value, json};
 
 use super::document::Document;
 use super::engine::Engine;
@@ -34,6 +34,12 @@ pub(super) fn tags_of_capabilities(caps: &Caps) -> impl Iterator<Item = &str> {
     caps.get(KUBERNETES).into_iter().flatten().flat_map(tags_of)
 }
 
+/// Returns true if the capabilities of a grant name recorders, or demand a recording.
+pub(super) fn names_recorders(caps: &Caps) -> bool {
+    let rules = caps.get(KUBERNETES).into_iter().flatten().filter_map(Value::as_object);
+    rules.flatten().any(|(name, _)| name.to_ascii_lowercase().contains(TAGS_FIELD))
+}
+
 fn tags_of(value: &Value) -> impl Iterator<Item = &str> {
     let fields = value.as_object().into_iter().flatten();
     let lists = fields.filter(|(name, _)| name.eq_ignore_ascii_case(TAGS_FIELD));
@@ -54,6 +60,18 @@ pub(super) fn addresses(table: &NodeTable, recorders: &NodeSet) -> Vec<String> {
 }
 
 impl Engine {
+    /// Returns a rule with which the proxy at this index refuses every session that it cannot record.
+    /// It replaces grants with recorders that do not fit into the filter.
+    pub(super) fn recording_requirement(&self, index: usize) -> Option<FilterRule> {
+        let node = self.table.node(index)?;
+        let hosted = self.services_hosted_by(node.id).flat_map(|service| &service.addresses);
+        let grant = CapGrant {
+            dsts: node.addresses.iter().chain(hosted).copied().map(Into::into).collect(),
+            cap_map: [(KUBERNETES.to_owned(), vec![json!({"enforceRecorder": true})])].into(),
+        };
+        Some(FilterRule::grant(vec!["*".to_owned()], vec![grant]))
+    }
+
     /// Adds the addresses of recorders to each value of [`KUBERNETES`] that names their tags.
     pub(super) fn add_recorder_addresses(&self, filter: &mut [FilterRule]) {
         if self.plan.capability_recorders.is_empty() {

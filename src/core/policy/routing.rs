@@ -32,7 +32,7 @@ pub(super) fn routes_of(
     if !other.has_routes() {
         return BTreeSet::new();
     }
-    let via_routes = ViaRoutes::of(input, viewer, other, choose);
+    let via_routes = ViaRoutes::of(input, viewer, peer, other, choose);
     let visible = |route: &IpNet| {
         let number = table.approved_routes.number(route);
         number.is_some_and(|number| class.routes.contains(number))
@@ -62,6 +62,7 @@ impl ViaRoutes {
     fn of(
         input: ClassInput<'_>,
         viewer: usize,
+        peer: usize,
         other: &PolicyNode,
         choose: Option<ChooseRouter<'_>>,
     ) -> Self {
@@ -74,7 +75,18 @@ impl ViaRoutes {
             let source = input.plan.sources.get(grant.from);
             source.is_some_and(|source| terms.any_match(&source.terms, viewer))
         };
-        let grants: Vec<&ViaRouting> = input.plan.via_routing.iter().filter(concerns).collect();
+        // Each remaining grant is tested against all routes of the peer.
+        let mut seen = BTreeSet::new();
+        let grants: Vec<&ViaRouting> = input
+            .plan
+            .via_routing
+            .iter()
+            .filter(concerns)
+            .filter(|grant| {
+                grant.is_internet || terms.each(&grant.dst).any(|dst| dst.concerns(peer))
+            })
+            .filter(|&grant| seen.insert((&grant.dst, &grant.via, grant.is_internet)))
+            .collect();
         for grant in grants.iter().filter(|grant| !grant.via.is_empty()) {
             let routes = matching_routes(grant, terms, table, other);
             if !other.has_tag(&grant.via) {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use hydrascale_state::{Node, Service, State};
 use hydrascale_types::NodeId;
 
+use super::budget::RuleId;
 use super::document::{Document, Names};
 use super::funnel::IngressTags;
 use super::plan::{Caps, Connections, SourceNo};
@@ -120,6 +121,8 @@ pub(super) struct PlannedService {
     /// Term of the hosts. The sources of all rules are linked with it.
     pub(super) term: TermNo,
     pub(super) rules: Vec<ServiceRule>,
+    /// For each of the rules, the rule of the file from which it comes.
+    pub(super) origins: Vec<RuleId>,
 }
 
 /// The part of a rule that opens a service.

@@ -3,6 +3,7 @@
 mod appearance;
 mod attributes;
 mod bounds;
+mod budgets;
 mod checks;
 mod effects;
 mod exit_nodes;

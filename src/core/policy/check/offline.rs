@@ -30,7 +30,7 @@ pub fn check_offline(text: &str) -> Result<OfflineCheck, PolicyErrors> {
     check_length(text)?;
     let mut undecided = Vec::new();
     let table = NodeTable::default();
-    let (document, warnings) = validate(text, &table.users, |document, size| {
+    let (document, warnings) = validate(text, &table.users, None, |document, size| {
         let mut outcome = run_offline(document, size, &table);
         undecided = std::mem::take(&mut outcome.undecided);
         outcome

@@ -8,6 +8,7 @@ use hydrascale_types::tailcfg::{CapGrant, CapMap, FilterRule};
 use serde_json::{Map, Value, json};
 
 use super::Engine;
+use crate::budget::allowance::Allowance;
 use crate::filter::port_ranges;
 use crate::filter::source_sets::exclude_sources;
 use crate::filter::sources::texts;
@@ -64,10 +65,17 @@ impl Engine {
     }
 
     /// Returns the rules in the packet filter of a node that open the services which it hosts.
-    pub(super) fn service_filter(&self, node: NodeId) -> impl Iterator<Item = FilterRule> {
+    pub(super) fn service_filter(
+        &self,
+        node: NodeId,
+        allowance: &Allowance,
+    ) -> impl Iterator<Item = FilterRule> {
         let planned = self.plan.services.iter();
         let hosted = planned.filter(move |planned| planned.hosted.has_host(node));
-        hosted.flat_map(|candidate| &candidate.rules).flat_map(|rule| self.filter_rules(rule))
+        hosted
+            .flat_map(|service| service.rules.iter().zip(&service.origins))
+            .filter(move |(_, origin)| !allowance.omits(**origin))
+            .flat_map(move |(rule, _)| self.filter_rules(rule, allowance))
     }
 
     /// Removes the addresses of services from the sources of a filter. A client accepts packets from
@@ -78,9 +86,11 @@ impl Engine {
         }
     }
 
-    fn filter_rules(&self, rule: &ServiceRule) -> Vec<FilterRule> {
+    fn filter_rules(&self, rule: &ServiceRule, allowance: &Allowance) -> Vec<FilterRule> {
         let source = self.plan.sources.get(rule.source);
-        let sources = source.map(|source| texts(source, &self.terms, &self.table));
+        let sources = allowance
+            .sources(rule.source, false)
+            .or_else(|| source.map(|source| texts(source, &self.terms, &self.table)));
         let Some(sources) = sources.filter(|sources| !sources.is_empty()) else {
             return Vec::new();
         };

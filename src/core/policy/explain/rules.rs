@@ -6,6 +6,7 @@ use hydrascale_syntax::Position;
 use hydrascale_types::tailcfg::PortRange;
 
 use super::report::RuleKind;
+use crate::budget::RuleId;
 use crate::document::{Acl, Document, Grant, SshRule};
 use crate::login::RECORDER_PORT;
 use crate::plan::Caps;
@@ -81,14 +82,25 @@ pub(super) struct ResolvedSshRule<'a> {
 
 /// Returns all rules in file order, acls first.
 pub(super) fn rules<'a>(document: &'a Document, resolver: &mut Resolver<'_>) -> Vec<Rule<'a>> {
-    if document.allows_all() {
+    let omitted = resolver.omitted();
+    if document.allows_all() && !omitted.contains(RuleId::Default) {
         let mut rules = vec![allow_all(document, resolver)];
         rules.extend(recorders(document, resolver));
         return rules;
     }
-    let acls = document.acls.iter().flatten().enumerate();
+    let acls = document
+        .acls
+        .iter()
+        .flatten()
+        .enumerate()
+        .filter(|(index, _)| !omitted.contains(RuleId::Acl(*index)));
     let mut rules: Vec<Rule<'a>> = acls.map(|(index, acl)| of_acl(index, acl, resolver)).collect();
-    let grants = document.grants.iter().flatten().enumerate();
+    let grants = document
+        .grants
+        .iter()
+        .flatten()
+        .enumerate()
+        .filter(|(index, _)| !omitted.contains(RuleId::Grant(*index)));
     rules.extend(grants.map(|(index, grant)| of_grant(index, grant, resolver)));
     rules.extend(recorders(document, resolver));
     rules
@@ -96,7 +108,7 @@ pub(super) fn rules<'a>(document: &'a Document, resolver: &mut Resolver<'_>) -> 
 
 /// Returns the access that rules of `ssh` imply: nodes reach the recorders of their SSH sessions.
 fn recorders<'a>(document: &'a Document, resolver: &mut Resolver<'_>) -> Vec<Rule<'a>> {
-    let rules = document.ssh.iter().flatten().enumerate();
+    let rules = resolver.omitted().ssh_rules(document);
     let recorded = rules.filter(|(_, rule)| !rule.recorder.is_empty());
     recorded.map(|(index, rule)| of_recorder(index, rule, resolver)).collect()
 }
@@ -106,7 +118,7 @@ pub(super) fn logins<'a>(
     document: &'a Document,
     resolver: &mut Resolver<'_>,
 ) -> Vec<ResolvedSshRule<'a>> {
-    let rules = document.ssh.iter().flatten().enumerate();
+    let rules = resolver.omitted().ssh_rules(document);
     let login = |(index, rule): (usize, &'a SshRule)| {
         let src = matched_nodes(&rule.src, resolver);
         let src = match resolver.conforming(&rule.src_posture) {

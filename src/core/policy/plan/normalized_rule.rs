@@ -5,6 +5,8 @@ use std::sync::Arc;
 use hydrascale_types::tailcfg::PortRange;
 
 use super::{Caps, Connections};
+use crate::budget::RuleId;
+use crate::budget::admission::Omitted;
 use crate::document::{Acl, Document, Grant, SshRule};
 use crate::login::RECORDER_PORT;
 use crate::selector::{Autogroup, LocatedSelector, Selector};
@@ -12,6 +14,7 @@ use crate::sets::ports::TCP;
 
 /// A grant, or a rule of `acls` with one of its destinations.
 pub(crate) struct NormalizedRule<'a> {
+    pub(crate) origin: RuleId,
     pub(crate) src: Vec<&'a Selector>,
     /// Postures of which a source must meet one; empty: no condition.
     pub(crate) src_posture: &'a [String],
@@ -22,8 +25,13 @@ pub(crate) struct NormalizedRule<'a> {
 }
 
 /// Returns the rules of a document in Tailscale's order.
-pub(crate) fn normalized_rules(document: &Document) -> Vec<NormalizedRule<'_>> {
-    let everything = document.allows_all().then(|| NormalizedRule {
+pub(crate) fn normalized_rules<'a>(
+    document: &'a Document,
+    omitted: &Omitted,
+) -> Vec<NormalizedRule<'a>> {
+    let allows_all = document.allows_all() && !omitted.contains(RuleId::Default);
+    let everything = allows_all.then(|| NormalizedRule {
+        origin: RuleId::Default,
         src: vec![&Selector::Any],
         src_posture: &document.default_src_posture,
         dst: vec![&Selector::Any],
@@ -31,16 +39,26 @@ pub(crate) fn normalized_rules(document: &Document) -> Vec<NormalizedRule<'_>> {
         app: None,
         via: &[],
     });
-    let grants = document.grants.iter().flatten().map(from_grant);
-    let acls = document.acls.iter().flatten().flat_map(from_acl);
-    let recorded = document.ssh.iter().flatten().filter_map(for_recorder);
+    let grants = (0..)
+        .map(RuleId::Grant)
+        .zip(document.grants.iter().flatten())
+        .filter(|(origin, _)| !omitted.contains(*origin))
+        .map(|(origin, grant)| from_grant(origin, grant));
+    let acls = (0..)
+        .map(RuleId::Acl)
+        .zip(document.acls.iter().flatten())
+        .filter(|(origin, _)| !omitted.contains(*origin))
+        .flat_map(|(origin, acl)| from_acl(origin, acl));
+    let recorded = omitted
+        .ssh_rules(document)
+        .filter_map(|(index, rule)| for_recorder(RuleId::Ssh(index), rule));
     let rules = everything.into_iter().chain(grants).chain(acls);
     rules.chain(recorded).collect()
 }
 
 /// Returns the rule by which nodes reach the recorders of their SSH sessions; the file needs no
 /// rule for this.
-fn for_recorder(rule: &SshRule) -> Option<NormalizedRule<'_>> {
+fn for_recorder(origin: RuleId, rule: &SshRule) -> Option<NormalizedRule<'_>> {
     if rule.recorder.is_empty() {
         return None;
     }
@@ -50,6 +68,7 @@ fn for_recorder(rule: &SshRule) -> Option<NormalizedRule<'_>> {
         rule.dst.iter().chain(rule.src.iter().filter(|_| is_own)).map(|located| &located.selector);
     let port = PortRange { first: RECORDER_PORT, last: RECORDER_PORT };
     Some(NormalizedRule {
+        origin,
         src: servers.filter(|server| **server != own).collect(),
         src_posture: &[],
         dst: selectors(&rule.recorder),
@@ -63,12 +82,13 @@ fn selectors(located: &[LocatedSelector]) -> Vec<&Selector> {
     located.iter().map(|located| &located.selector).collect()
 }
 
-fn from_grant(grant: &Grant) -> NormalizedRule<'_> {
+fn from_grant(origin: RuleId, grant: &Grant) -> NormalizedRule<'_> {
     let connections = grant.ip.iter().map(|entry| Connections {
         protocol: entry.protocol,
         ports: entry.ports.as_slice().into(),
     });
     NormalizedRule {
+        origin,
         src: selectors(&grant.src),
         src_posture: &grant.src_posture,
         dst: selectors(&grant.dst),
@@ -80,7 +100,7 @@ fn from_grant(grant: &Grant) -> NormalizedRule<'_> {
 
 /// Returns one rule per destination. `autogroup:self` comes last, unless all destinations are
 /// autogroups.
-fn from_acl(acl: &Acl) -> Vec<NormalizedRule<'_>> {
+fn from_acl(origin: RuleId, acl: &Acl) -> Vec<NormalizedRule<'_>> {
     let mut dst: Vec<_> = acl.dst.iter().collect();
     let is_autogroup = |selector: &Selector| matches!(selector, Selector::Auto(_));
     if !dst.iter().all(|(located, _)| is_autogroup(&located.selector)) {
@@ -88,6 +108,7 @@ fn from_acl(acl: &Acl) -> Vec<NormalizedRule<'_>> {
     }
     dst.into_iter()
         .map(|(located, ports)| NormalizedRule {
+            origin,
             src: selectors(&acl.src),
             src_posture: &acl.src_posture,
             dst: vec![&located.selector],

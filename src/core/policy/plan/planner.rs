@@ -10,6 +10,8 @@ use super::normalized_rule::{NormalizedRule, normalized_rules};
 use super::term::{Term, TermNo, fixed_addresses, is_internet};
 use super::{Caps, Plan, Rule, Source, SourceFormat, SourceNo, Target, ViaLink, ViaRouting};
 use crate::attributes::{AttributeGrant, DISABLE_IPV4};
+use crate::budget::RuleId;
+use crate::budget::admission::Omitted;
 use crate::document::{Document, Names, SshRule, localpart_domain};
 use crate::login::{LoginRule, login_users};
 use crate::recorders::tags_of_capabilities;
@@ -37,7 +39,8 @@ impl Plan {
             source_numbers: BTreeMap::new(),
             plan: Self::default(),
         };
-        let rules = normalized_rules(document);
+        let omitted = Omitted::of(document, &services);
+        let rules = normalized_rules(document, &omitted);
         planner.plan.has_via = rules.iter().any(|rule| !rule.via.is_empty());
         planner.plan.services_in_sources = addresses_in_sources(document, &services);
         for hosted in services {
@@ -45,8 +48,11 @@ impl Plan {
         }
         for rule in &rules {
             planner.add_rule(rule);
+            planner.plan.origins.resize(planner.plan.rules.len(), rule.origin);
         }
-        planner.plan.login_rules = login_rules(document, &mut planner);
+        (planner.plan.login_origins, planner.plan.login_rules) =
+            login_rules(document, &omitted, &mut planner);
+        planner.plan.omitted = omitted;
         planner.plan.attribute_grants = attribute_grants(document, &mut planner);
         planner.finish()
     }
@@ -181,7 +187,12 @@ impl Planner<'_> {
     fn add_service(&mut self, hosted: HostedService) {
         let name = hosted.service.name.clone();
         let term = self.term(Term::ServiceHosts(name, hosted.hosts.clone()));
-        self.plan.services.push(PlannedService { hosted, term, rules: Vec::new() });
+        self.plan.services.push(PlannedService {
+            hosted,
+            term,
+            rules: Vec::new(),
+            origins: Vec::new(),
+        });
     }
 
     /// Adds a rule to the services that it names, and links its sources with their hosts.
@@ -200,6 +211,7 @@ impl Planner<'_> {
                 caps: Arc::new(rule.app.cloned().unwrap_or_default()),
             });
             planned.rules.push(ServiceRule { addresses, ..shared.clone() });
+            planned.origins.push(rule.origin);
             reached.push(planned.term);
         }
         if !reached.is_empty() {
@@ -347,17 +359,24 @@ impl Planner<'_> {
     }
 }
 
-fn companions(app: &Caps) -> impl Iterator<Item = Caps> {
+/// Returns the capabilities that the destinations of a grant get on its sources.
+pub(crate) fn companions(app: &Caps) -> impl Iterator<Item = Caps> {
     let granted = COMPANIONS.iter().filter(|(cap, _)| app.contains_key(*cap));
     granted.map(|(_, companion)| Caps::from([((*companion).to_owned(), Vec::new())]))
 }
 
 /// Returns the SSH rules of a document, those with a check first.
-fn login_rules(document: &Document, planner: &mut Planner<'_>) -> Vec<LoginRule> {
-    let mut rules: Vec<LoginRule> =
-        document.ssh.iter().flatten().map(|rule| LoginRule::of(rule, planner)).collect();
-    rules.sort_by_key(|rule| rule.check_period.is_none());
-    rules
+fn login_rules(
+    document: &Document,
+    omitted: &Omitted,
+    planner: &mut Planner<'_>,
+) -> (Vec<RuleId>, Vec<LoginRule>) {
+    let mut rules: Vec<_> = omitted
+        .ssh_rules(document)
+        .map(|(index, rule)| (RuleId::Ssh(index), LoginRule::of(rule, planner)))
+        .collect();
+    rules.sort_by_key(|(_, rule)| rule.check_period.is_none());
+    rules.into_iter().unzip()
 }
 
 impl LoginRule {

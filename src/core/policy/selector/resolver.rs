@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::Selector;
 use super::resolved_terms::{ResolvedTerm, resolve};
+use crate::budget::admission::Omitted;
 use crate::engine::Engine;
 use crate::node_table::NodeTable;
 use crate::plan::term::{Term, TermNo};
@@ -33,6 +34,10 @@ impl<'a> Resolver<'a> {
 
     pub(crate) const fn table(&self) -> &'a NodeTable {
         self.engine.table()
+    }
+
+    pub(crate) fn omitted(&self) -> &'a Omitted {
+        &self.engine.plan.omitted
     }
 
     pub(crate) fn resolve(&mut self, selector: &Selector) -> Arc<AddressScope> {

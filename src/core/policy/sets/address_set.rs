@@ -56,6 +56,20 @@ impl Range {
         self.is_v6 == is_v6 && self.first <= bits && bits <= self.last
     }
 
+    /// Returns the number of addresses, or `usize::MAX` if there are more.
+    pub(crate) fn size(&self) -> usize {
+        usize::try_from(self.last - self.first).unwrap_or(usize::MAX).saturating_add(1)
+    }
+
+    /// Returns an upper bound of the number of [`Self::prefixes`], in constant time.
+    pub(crate) fn prefixes_max(&self) -> usize {
+        // Both ends are split at the highest bit in which they differ.
+        let low_bits = u128::MAX.checked_shr((self.first ^ self.last).leading_zeros()).unwrap_or(0);
+        let below = (self.first.wrapping_neg() & low_bits).count_ones();
+        let above = (self.last.wrapping_add(1) & low_bits).count_ones();
+        (below + above).max(1) as usize
+    }
+
     /// Returns the fewest prefixes that cover exactly the range.
     pub(crate) fn prefixes(&self) -> Vec<IpNet> {
         match (self.address(self.first), self.address(self.last)) {

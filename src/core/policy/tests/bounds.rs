@@ -158,7 +158,7 @@ fn many_rules_over_a_large_ipset_are_refused_before_they_are_compiled() {
         ),
     ] {
         let why = check_error(&policy);
-        assert!(why.contains("more than 1000000 entries"), "{why}");
+        assert!(why.contains("exceeds the netmap_bytes budget"), "{why}");
         // A policy that is in force must not be closed by this limit.
         assert!(Document::parse(&policy.to_string(), &PolicyUsers::default()).is_ok());
     }
@@ -178,13 +178,13 @@ fn many_rules_with_many_default_postures_are_refused() {
         "defaultSrcPosture": vec!["posture:a"; 2_000],
         "grants": Vec::from_iter((1..2_000).map(rule)),
     }));
-    assert!(why.contains("more than 1000000 entries"), "{why}");
+    assert!(why.contains("exceeds the compile_bytes budget"), "{why}");
 }
 
 #[test]
 fn tests_that_take_too_long_over_a_large_ipset_are_refused() {
     let rule = |n| json!({"src": ["ipset:large", address(n)], "dst": ["*"], "ip": ["22"]});
-    let mut policy = over_large_ipset("grants", 400, rule);
+    let mut policy = over_large_ipset("grants", 100, rule);
     policy["tests"] = json!([{"src": "10.0.0.1", "accept": vec!["10.9.9.9:22"; 5_000]}]);
     let why = check_error(&policy);
     assert!(why.contains("the tests take too long"), "{why}");

@@ -153,6 +153,11 @@ codes! {
     /// The policy has characters that can mislead its readers.
     PolicyHiddenCharacters = "policy_hidden_characters", Warning,
         "remove the characters; `policy get` lists the places";
+    /// The policy in force exceeds a limit for new policies.
+    PolicyOverBudget = "policy_over_budget", Warning, "make the named rule smaller";
+    /// Netmaps lack rules or sources, because they would exceed a hard limit.
+    PolicyRulesOmitted = "policy_rules_omitted", Warning,
+        "make the named rule smaller, or delete unused nodes and routes";
 
     // Relays
     /// A relay address does not answer as its replica, or several replicas announce it.

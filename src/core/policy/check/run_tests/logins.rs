@@ -2,10 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use hydrascale_syntax::PolicyError;
 use hydrascale_types::tailcfg::SshRule;
 
 use super::effort::RANGE_STEPS;
 use super::{TestError, TestRunner, matched_nodes};
+use crate::budget::allowance::Allowance;
+use crate::budget::{NETMAP_BYTES, PRINCIPAL_BYTES};
 use crate::document::{SshTest, Text};
 use crate::login;
 use crate::selector::resolved_terms::ResolvedTerm;
@@ -47,7 +50,7 @@ impl TestRunner<'_> {
     /// Returns the first login at these nodes that does not have the expected result; `None` if
     /// there is none, or if the effort is exhausted.
     fn ssh_failure(
-        &self,
+        &mut self,
         source: &ResolvedTerm,
         nodes: &NodeSet,
         dst: &Text,
@@ -73,10 +76,22 @@ impl TestRunner<'_> {
             if key.is_some_and(|key| !tried.insert(key)) {
                 continue;
             }
-            let size = login::policy_size(rules, self.terms, self.table, index);
+            let bytes = login::policy_bytes(rules, self.terms, self.table, index);
+            if bytes as u64 > NETMAP_BYTES.hard_limit() {
+                let message = format!(
+                    "{} -> {}: not tested, because the SSH policy is too large",
+                    test.src, dst.text
+                );
+                self.effort.spend(bytes / PRINCIPAL_BYTES + message.len(), RANGE_STEPS)?;
+                self.outcome.warnings.push(PolicyError { at: dst.at, message });
+                return None;
+            }
+            let size = rules.iter().map(|rule| rule.src.len()).sum::<usize>()
+                + bytes / (2 * PRINCIPAL_BYTES);
             self.effort.spend(size, RANGE_STEPS)?;
             self.effort.spend(size + sources.len(), expected.len())?;
-            let policy = login::policy(rules, self.terms, self.table, index);
+            let policy =
+                login::policy(self.plan, self.terms, self.table, index, &Allowance::default());
             for (user, expected) in &expected {
                 if !expected.holds(&policy.rules, &sources, user) {
                     return Some(expected.failure(test, dst, user));

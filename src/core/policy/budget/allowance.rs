@@ -1,0 +1,131 @@
+//! The part of the rules that fits into the packet filter or the SSH policy of one node.
+//!
+//! Administrators decide the size of rules, but members decide the length of lists of sources, by
+//! adding nodes and routes. So a rule is left out only if the rules are too large with a small share
+//! for each owner. Otherwise the owners with the most nodes or routes lose some of theirs.
+
+mod tally;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use self::tally::{Precision, Tally};
+use super::share::Share;
+use super::{Excess, HARD_FACTOR, RuleId};
+use crate::engine::Engine;
+use crate::plan::SourceNo;
+
+/// Number of nodes, and of routes, that every owner keeps.
+const SHARE_MIN: usize = 8;
+
+/// Shares that are tried, in this order.
+const SHARES: [usize; 4] = [4096, 512, 64, SHARE_MIN];
+
+/// What one compiled rule adds to the netmap of a node.
+#[derive(Clone, Copy)]
+pub(crate) struct Demand {
+    pub(crate) rule: RuleId,
+    /// Size without the sources.
+    pub(crate) bytes: usize,
+    pub(crate) sources: Listing,
+    /// True if the rule demands that `kubectl` sessions are recorded.
+    pub(crate) has_recorders: bool,
+}
+
+/// The way in which a rule lists its sources.
+#[derive(Clone, Copy)]
+pub(crate) enum Listing {
+    /// Once for all rules with this list and this protocol.
+    Merged(SourceNo, Option<u8>),
+    /// This number of copies of a list.
+    Copied(SourceNo, usize),
+    /// Up to this number of nodes of the same owner.
+    Owned(usize),
+    /// As the principals of the SSH rule with this index in the plan.
+    Login(usize),
+}
+
+/// Rules and sources that a node gets; by default all.
+#[derive(Default)]
+pub(crate) struct Allowance {
+    /// Present if something is left out.
+    pub(super) excess: Option<Excess>,
+    pub(super) omitted: BTreeSet<RuleId>,
+    pub(crate) share: Option<Share>,
+    /// True if the share also applies to merged lists, which open the node's ports.
+    trims_merged: bool,
+    /// Lists that were written while counting, by number and by whether the share applied.
+    lists: BTreeMap<(SourceNo, bool), Vec<String>>,
+}
+
+impl Allowance {
+    /// Fits the demands of the node at `index` into the hard limits.
+    pub(crate) fn of(engine: &Engine, index: usize, demands: &[Demand]) -> Self {
+        let tally = |precision| Tally::new(engine, index, precision, HARD_FACTOR);
+        if tally(Precision::Bound).finish(demands).is_ok() {
+            return Self::default();
+        }
+        let over = match tally(Precision::Exact).finish(demands) {
+            Ok(complete) => return complete,
+            Err(over) => over,
+        };
+        let sorted = tally(Precision::Bound).cheapest_first(demands);
+        let heaviest = sorted.last().map_or(RuleId::Default, |demand| demand.rule);
+        let omitted = oversized_rules(engine, index, demands);
+        let kept = Vec::from_iter(
+            demands.iter().copied().filter(|demand| !omitted.contains(&demand.rule)),
+        );
+        let shares = [false, true].into_iter().flat_map(|trims_merged| {
+            SHARES.into_iter().map(move |size| tally(Precision::Exact).sharing(size, trims_merged))
+        });
+        let complete = (!omitted.is_empty()).then(|| tally(Precision::Exact));
+        let fitting = complete.into_iter().chain(shares).find_map(|tally| tally.finish(&kept).ok());
+        let excess = Some(Excess::new(heaviest, over));
+        match fitting {
+            Some(fitting) => Self { excess, omitted, ..fitting },
+            None => Self {
+                excess,
+                omitted: demands.iter().map(|demand| demand.rule).collect(),
+                ..Self::default()
+            },
+        }
+    }
+
+    /// Returns an upper bound of the bytes of all demands, and whether they certainly fit.
+    pub(super) fn load(engine: &Engine, index: usize, demands: &[Demand]) -> (u64, bool) {
+        Tally::new(engine, index, Precision::Bound, HARD_FACTOR).load(demands)
+    }
+
+    /// Returns true if a rule is left out.
+    pub(crate) fn omits(&self, rule: RuleId) -> bool {
+        self.omitted.contains(&rule)
+    }
+
+    /// Returns true if a source may have lost a rule that demands a recording.
+    pub(crate) fn drops_recorders(&self, demands: &[Demand]) -> bool {
+        demands
+            .iter()
+            .any(|demand| demand.has_recorders && (self.share.is_some() || self.omits(demand.rule)))
+    }
+
+    /// Returns the entries of a list; `None` if the list is complete and not written yet.
+    pub(crate) fn sources(&self, source: SourceNo, is_merged: bool) -> Option<Vec<String>> {
+        self.lists.get(&(source, self.share_for(is_merged).is_some())).cloned()
+    }
+
+    fn share_for(&self, is_merged: bool) -> Option<&Share> {
+        self.share.as_ref().filter(|_| self.trims_merged || !is_merged)
+    }
+}
+
+/// Returns the most expensive rules, if the rules do not fit even with the smallest share.
+fn oversized_rules(engine: &Engine, index: usize, demands: &[Demand]) -> BTreeSet<RuleId> {
+    let tally =
+        |precision, factor| Tally::new(engine, index, precision, factor).sharing(SHARE_MIN, true);
+    if tally(Precision::Exact, HARD_FACTOR).finish(demands).is_ok() {
+        return BTreeSet::new();
+    }
+    let sorted = tally(Precision::Bound, HARD_FACTOR).cheapest_first(demands);
+    // The rest of the budget is for the sources beyond the smallest share.
+    let mut kept = tally(Precision::Exact, HARD_FACTOR - 1);
+    sorted.iter().skip_while(|demand| kept.add(demand).is_ok()).map(|demand| demand.rule).collect()
+}
