@@ -35,6 +35,9 @@ const PAIRS_MAX: usize = 256;
 const EFFORT_MAX: usize = 32_000_000;
 /// Effort of a node for one pair: it can be a peer, a router, and a source in a packet filter.
 const NODE_EFFORT: usize = 64;
+/// Number of bytes of a packet filter that are built in the time of one comparison.
+const FILTER_BYTES_PER_EFFORT: usize = 16;
+
 /// Maximum number of different answers in an explanation.
 const ANSWERS_MAX: usize = 8;
 
@@ -76,7 +79,14 @@ fn answer_pairs(
     destinations: &[Endpoint],
 ) -> (Vec<Answer>, usize) {
     let all = sources.len().saturating_mul(destinations.len());
-    let effort = rulebook.comparisons() + NODE_EFFORT * context.input.state.node_count();
+    // Each pair builds the filter of its destination or of a router.
+    let engine = &context.input.engine;
+    let receivers =
+        destinations.iter().filter_map(|dst| dst.node).chain(engine.nodes_with_routes());
+    let filter_bytes = receivers.take(PAIRS_MAX).map(|id| engine.filter_bytes_max(id)).max();
+    let effort = filter_bytes.unwrap_or(0) / FILTER_BYTES_PER_EFFORT
+        + rulebook.comparisons()
+        + NODE_EFFORT * context.input.state.node_count();
     // The first pair can be a node with itself.
     let tried = (EFFORT_MAX / effort.max(1)).clamp(2, PAIRS_MAX);
     let pairs = sources.iter().flat_map(|src| destinations.iter().map(move |dst| (src, dst)));

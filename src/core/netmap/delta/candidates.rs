@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use hydrascale_policy::Difference;
+use hydrascale_policy::{Difference, Engine};
 use hydrascale_types::tailcfg::{FilterRule, SshPolicy};
 use hydrascale_types::{Meter, NodeId};
 
@@ -25,6 +25,13 @@ const NODES_PER_UNCOMPARED: usize = 64;
 const STEPS_MAX: u64 = 20_000_000;
 /// Steps that it takes to write and compare one entry of a result.
 const ENTRY_STEPS: usize = 8;
+
+/// Maximum size of a result that is compared. It is below the size from which the engine trims a
+/// result, which must then be sent even if it looks unchanged.
+const COMPARED_BYTES_MAX: usize = 32 << 20;
+
+/// Number of bytes that one step copies.
+const BYTES_PER_STEP: usize = 128;
 
 /// Comparison of the results of viewers before and after a delta.
 pub(super) struct Candidates<'a> {
@@ -138,6 +145,9 @@ impl<'a> Candidates<'a> {
         if !self.difference.may_change_ssh_policy(&after.engine, viewer) {
             return false;
         }
+        if after.runs_ssh(viewer) && self.is_too_large(viewer, Engine::ssh_policy_bytes_max) {
+            return true;
+        }
         let [old, new] = [before, after].map(|input| input.ssh_policy(viewer));
         self.meter.add((ssh_entries(&old) + ssh_entries(&new)) * ENTRY_STEPS);
         old != new
@@ -148,9 +158,20 @@ impl<'a> Candidates<'a> {
         if !self.difference.may_change_filter(&after.engine, viewer) {
             return false;
         }
+        if self.is_too_large(viewer, Engine::filter_bytes_max) {
+            return true;
+        }
         let [old, new] = [before, after].map(|input| input.filter(viewer));
         self.meter.add((filter_entries(&old) + filter_entries(&new)) * ENTRY_STEPS);
         old != new
+    }
+
+    /// Returns true if a result is too large to compare. Otherwise counts the work of copying it.
+    fn is_too_large(&self, viewer: NodeId, bytes_max: fn(&Engine, NodeId) -> usize) -> bool {
+        let bytes = bytes_max(&self.delta.before.engine, viewer)
+            .max(bytes_max(&self.delta.after.engine, viewer));
+        self.meter.add(bytes.min(COMPARED_BYTES_MAX) / BYTES_PER_STEP);
+        bytes > COMPARED_BYTES_MAX
     }
 
     /// Counts passes over the rules of both engines.

@@ -68,6 +68,24 @@ impl Engine {
         self.trims(node, login::demands)
     }
 
+    /// Returns an upper bound of the size of a node's complete packet filter, without building it.
+    pub fn filter_bytes_max(&self, node: NodeId) -> usize {
+        self.bytes_max(node, filter::demands)
+    }
+
+    /// Like [`Self::filter_bytes_max`], for the SSH policy.
+    pub fn ssh_policy_bytes_max(&self, node: NodeId) -> usize {
+        self.bytes_max(node, login::demands)
+    }
+
+    fn bytes_max(&self, node: NodeId, demands: Demands) -> usize {
+        let load = self
+            .table
+            .index(node)
+            .map_or(0, |index| Allowance::load(self, index, &demands(self, index)).0);
+        usize::try_from(load).unwrap_or(usize::MAX)
+    }
+
     fn trims(&self, node: NodeId, demands: Demands) -> bool {
         self.table
             .index(node)

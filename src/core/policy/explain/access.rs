@@ -18,7 +18,6 @@ pub use self::region::Owners;
 use hydrascale_state::State;
 
 use self::region::Region;
-use crate::budget::admission::admit;
 use crate::{Document, Engine, PolicyErrors, PolicyUsers};
 
 /// Effect of replacing the policy in force.
@@ -39,10 +38,9 @@ pub fn access(state: &State) -> AccessList {
 /// Compares a policy with the one in force.
 ///
 /// # Errors
-/// The text is not a valid policy, or exceeds a budget.
+/// The text is not a valid policy.
 pub fn access_changes(text: &str, state: &State) -> Result<AccessChanges, PolicyErrors> {
     let document = Document::parse(text, &PolicyUsers::of(state))?;
-    admit(&document, Some(state))?;
     Ok(compare(&Engine::of(state), &Engine::new(Arc::new(document), state)))
 }
 

@@ -7,7 +7,6 @@ use hydrascale_types::NodeId;
 use serde_json::{Map, Value, json};
 
 use super::tailnet::TestNodes;
-use crate::explain::access_changes;
 use crate::node_table::policy_node::PolicyNode;
 use crate::{Document, Engine, PolicyUsers, check};
 
@@ -65,7 +64,6 @@ fn a_large_app_value_for_10000_aliases_is_refused() {
     let error = check(&text, &net.state).unwrap_err().to_string();
     assert!(error.contains("grants[0] exceeds the netmap_bytes budget: usage 500"), "{error}");
     assert!(error.contains("limit 16777216"), "{error}");
-    assert_eq!(access_changes(&text, &net.state).unwrap_err().to_string(), error);
 }
 
 #[test]
