@@ -155,7 +155,10 @@ impl<'a> EngineComparison<'a> {
             let both = self.before.terms.resolved(*term).zip(later);
             !self.changes_emptiness(*term)
                 && both.is_some_and(|(old, new)| {
-                    old.texts(&self.before.table) == new.texts(&self.after.table)
+                    Arc::ptr_eq(old, new)
+                        || (old.is_small()
+                            && new.is_small()
+                            && old.texts(&self.before.table) == new.texts(&self.after.table))
                 })
         };
         source.format != SourceFormat::Union && source.terms.iter().all(has_same_texts)

@@ -217,18 +217,18 @@ pub(crate) fn texts(source: &Source, terms: &ResolvedTerms, table: &NodeTable) -
         SourceFormat::Separate => {
             let mut texts: BTreeSet<String> = BTreeSet::new();
             for resolved in terms.each(&source.terms) {
-                texts.extend(resolved.texts(table).iter().cloned());
+                texts.extend(terms.for_listing(resolved).texts(table).iter().cloned());
             }
             texts.into_iter().collect()
         }
         SourceFormat::Union => {
             if let [term] = source.terms.as_slice() {
-                let texts = terms.resolved(*term).map(|resolved| resolved.texts(table));
-                return texts.map(|texts| texts.to_vec()).unwrap_or_default();
+                let resolved = terms.resolved(*term).map(|resolved| terms.for_listing(resolved));
+                return resolved.map(|resolved| resolved.texts(table).to_vec()).unwrap_or_default();
             }
-            let all = terms.each(&source.terms);
-            let direct = AddressSet::union_of(all.clone().map(|term| &term.scope.addresses));
-            let of_nodes = AddressSet::union_of(all.map(|term| term.node_addresses(table)));
+            let all = Vec::from_iter(terms.each(&source.terms).map(|term| terms.for_listing(term)));
+            let direct = AddressSet::union_of(all.iter().map(|term| &term.scope.addresses));
+            let of_nodes = AddressSet::union_of(all.iter().map(|term| term.node_addresses(table)));
             filter_entries(&direct, &of_nodes)
         }
     }

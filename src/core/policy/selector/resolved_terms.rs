@@ -21,6 +21,13 @@ use crate::sets::address_scope::{AddressScope, filter_entries};
 use crate::sets::address_set::AddressSet;
 use crate::sets::node_set::NodeSet;
 
+/// Number of nodes up to which a term always keeps their addresses.
+const SMALL_TERM_NODES_MAX: usize = 128;
+
+/// Number of nodes, over all terms, after which larger terms no longer keep their addresses. Each
+/// node takes about 200 bytes.
+const CACHED_NODES_MAX: usize = 500_000;
+
 /// Nodes, addresses and routes that a term resolves to.
 #[derive(Debug, Default)]
 pub(crate) struct ResolvedTerm {
@@ -69,6 +76,11 @@ impl ResolvedTerm {
             texts.sort_unstable();
             texts.into()
         })
+    }
+
+    /// Returns true if the term names so few nodes that its entries are cheap to keep.
+    pub(crate) fn is_small(&self) -> bool {
+        self.scope.nodes.len() <= SMALL_TERM_NODES_MAX
     }
 
     /// Returns the addresses of the nodes that the term names.
@@ -253,6 +265,18 @@ impl ResolvedTerms {
         terms: &'a [TermNo],
     ) -> impl Iterator<Item = &'a Arc<ResolvedTerm>> + Clone {
         terms.iter().filter_map(|term| self.resolved_terms.get(*term))
+    }
+
+    /// Returns a result from which to read addresses and entries. A result keeps them, so it is a
+    /// temporary copy once all terms together keep too many.
+    pub(crate) fn for_listing(&self, term: &Arc<ResolvedTerm>) -> Arc<ResolvedTerm> {
+        let is_cached = |term: &&Arc<ResolvedTerm>| term.node_addresses.get().is_some();
+        let cached =
+            self.resolved_terms.iter().filter(is_cached).map(|term| term.scope.nodes.len());
+        if is_cached(&term) || term.is_small() || cached.sum::<usize>() < CACHED_NODES_MAX {
+            return Arc::clone(term);
+        }
+        Arc::new(ResolvedTerm { scope: term.scope.clone(), ..ResolvedTerm::default() })
     }
 
     /// Returns the union of the nodes and addresses of these terms.
