@@ -153,6 +153,9 @@ fn run_with_attributes(runner: &mut TestRunner<'_>, term_entries: usize) {
         let mut table = runner.table.clone();
         table.test_attributes = Some(Arc::new(attributes.clone()));
         let terms = ResolvedTerms::of(&runner.plan.terms, runner.names, &table);
+        let resolved = (0..runner.plan.terms.len()).filter_map(|term| terms.resolved(term));
+        let matched = resolved.flat_map(|term| term.matched_nodes().chain([&term.routes]));
+        runner.effort.spend(matched.map(NodeSet::len).sum(), 1);
         let mut runner = TestRunner {
             document,
             names: runner.names,
