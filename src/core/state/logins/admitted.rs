@@ -60,7 +60,7 @@ impl Txn<'_> {
     }
 
     /// Refuses to count a node towards a user or a key that has reached its limit.
-    fn check_node_limits(
+    pub(crate) fn check_node_limits(
         &self,
         node: Option<&Node>,
         user: Option<UserId>,

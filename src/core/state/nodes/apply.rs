@@ -1,5 +1,6 @@
 //! Commands of administrators on nodes: delete, rename, move, expire and tag.
 
+use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{
     DeleteNode, MoveNode, Refusal, RefusalCode, RenameNode, SetNodeExpiry, SetNodeTags,
 };
@@ -57,6 +58,9 @@ impl Txn<'_> {
         let other = self.state.node_by_machine_and_user(node.machine_key, user_id);
         if let Some(id) = other.map(|other| other.id).filter(|id| *id != node.id) {
             return Err(refuse(RefusalCode::Precondition, reason::user_has_node_on_device(id)));
+        }
+        if self.ctx.level >= LEVEL_0_2 {
+            self.check_node_limits(Some(&node), user_id, None)?;
         }
         let id = node.id;
         let is_moved = node.user_id != user_id;

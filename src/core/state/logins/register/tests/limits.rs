@@ -1,5 +1,7 @@
 //! Limits on the nodes of a user and of a key.
 
+use hydrascale_proto::state::v1::MoveNode;
+
 use super::*;
 use crate::testing::op;
 
@@ -49,4 +51,18 @@ fn a_user_gets_no_node_beyond_the_limit_by_any_login() {
     ] {
         assert!(refusal(&applied).1.contains("node.max_per_user"));
     }
+}
+
+#[test]
+fn moving_a_node_does_not_exceed_the_limit_of_its_new_user() {
+    let (mut net, alice) = limited(1, 0);
+    let bob = net.create_user("bob");
+    let [alice_key, bob_key] = [alice, bob].map(|user| net.auth_key(user));
+    let own = net.register(1, &alice_key);
+    let other = net.register(2, &bob_key);
+    let move_other = MoveNode { node_id: other.0, user_id: alice.0 };
+    assert!(refusal(&net.apply(move_other)).1.contains("node.max_per_user"));
+    net.ok(MoveNode { node_id: own.0, user_id: alice.0 });
+    net.ok(op::delete_node(own.0));
+    net.ok(move_other);
 }
