@@ -1,5 +1,6 @@
 //! Credentials at a replica that has missed the latest changes.
 
+use axum::Router;
 use axum::body::Body;
 use axum::http::Request;
 use futures::future::join_all;
@@ -55,6 +56,23 @@ async fn a_token_takes_one_round_and_needs_the_current_secret() {
     assert_eq!(leader.cluster.state().oauth_tokens().count(), 0);
 }
 
+#[tokio::test]
+async fn a_token_request_that_is_attempted_twice_counts_once_towards_the_rate_limit() {
+    let leader = upgraded().await;
+    let body = json!({"keyType": "client", "scopes": ["dns"]});
+    let client = leader.ok("POST", "/api/v2/tailnet/-/keys", body).await;
+    let path = format!("/api/v2/tailnet/-/keys/{}", client["id"].as_str().unwrap());
+    let replica = leader.lagging().await;
+    let router = replica.router(Access::ApiKey);
+    for number in 0..300 {
+        let body =
+            json!({"keyType": "client", "scopes": ["dns"], "description": format!("v{number}")});
+        leader.ok("PUT", &path, body).await;
+        assert_eq!(send_token_request(router.clone(), &client).await, 200, "request {number}");
+        assert_eq!(leader.control.take_rounds(), 2);
+    }
+}
+
 async fn upgraded() -> TestTailnet {
     let tailnet = TestTailnet::new().await;
     tailnet.cluster.finalize_upgrade().await.unwrap();
@@ -69,8 +87,12 @@ async fn create_user(replica: &TestTailnet, key: &str, number: u32) -> u16 {
 }
 
 async fn request_token(replica: &TestTailnet, client: &Value) -> u16 {
+    send_token_request(replica.router(Access::ApiKey), client).await
+}
+
+async fn send_token_request(router: Router, client: &Value) -> u16 {
     let request = Request::post("/api/v2/oauth/token")
         .header("content-type", "application/x-www-form-urlencoded")
         .body(Body::from(format!("client_secret={}", client["key"].as_str().unwrap())));
-    replica.router(Access::ApiKey).oneshot(request.unwrap()).await.unwrap().status().as_u16()
+    router.oneshot(request.unwrap()).await.unwrap().status().as_u16()
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::extract::{DefaultBodyLimit, FromRequest, Query, Request, State as AxumState};
@@ -39,6 +39,28 @@ pub(crate) const FORM_WAIT_MAX: Duration = Duration::from_secs(10);
 const TOKENS_PER_MINUTE_MAX: NonZeroU32 = NonZeroU32::new(300).unwrap();
 
 pub(super) type Limiter = Arc<DefaultKeyedRateLimiter<String>>;
+
+/// Charges a request to the rate limit of its client once, however many attempts it takes.
+pub(super) struct RateCharge {
+    limiter: Limiter,
+    is_allowed: OnceLock<bool>,
+}
+
+impl RateCharge {
+    pub(super) const fn new(limiter: Limiter) -> Self {
+        Self { limiter, is_allowed: OnceLock::new() }
+    }
+
+    fn check(&self, api: &ApiState, client: &OauthClientRow) -> Result<(), ApiError> {
+        let is_allowed = self.is_allowed.get_or_init(|| {
+            self.limiter.retain_recent();
+            let taken = self.limiter.check_key(&client.id);
+            taken.inspect_err(|_| api.cluster.metrics().limit_hit(Limit::OauthTokens)).is_ok()
+        });
+        let detail = "this client requests too many tokens: use each one until it expires";
+        is_allowed.then_some(()).ok_or_else(|| ApiError::new(ErrorKind::TooManyRequests, detail))
+    }
+}
 
 /// Returns the routes, which authenticate their requests themselves.
 pub(crate) fn routes() -> Router<ApiState> {
@@ -101,7 +123,8 @@ async fn issue(
     api.limits
         .count_unknown(&api.cluster.state(), &secret, extensions.get())
         .inspect_err(|error| api.record_refusal(&extensions, error))?;
-    let write = |attempt| redeem(&api, attempt, &limiter, &secret, &form);
+    let charge = RateCharge::new(limiter);
+    let write = |attempt| redeem(&api, attempt, &charge, &secret, &form);
     let granted = Box::pin(api.cluster.attempt(write)).await.map_err(ApiError::from)??;
     Ok(granted
         .ok_or_else(invalid_client)
@@ -112,7 +135,7 @@ async fn issue(
 async fn redeem(
     api: &ApiState,
     attempt: Arc<Attempt>,
-    limiter: &Limiter,
+    charge: &RateCharge,
     secret: &SecretText,
     form: &TokenRequest,
 ) -> Result<Option<Response>, TokenError> {
@@ -121,7 +144,7 @@ async fn redeem(
         state = api.cluster.verify_imported(secret).await.map_err(ApiError::from)?;
     }
     match state.oauth_client(secret.prefix()).filter(|_| state.has_secret(secret)) {
-        Some(client) => grant(api, &attempt, limiter, client, form, None).await.map(Some),
+        Some(client) => grant(api, &attempt, charge, client, form, None).await.map(Some),
         None => Ok(None),
     }
 }
@@ -136,7 +159,7 @@ pub(super) struct Exchange {
 pub(super) async fn grant(
     api: &ApiState,
     attempt: &Attempt,
-    limiter: &Limiter,
+    charge: &RateCharge,
     client: &OauthClientRow,
     form: &TokenRequest,
     exchange: Option<Exchange>,
@@ -148,12 +171,7 @@ pub(super) async fn grant(
         0 => narrow(client, form)?,
         _ => (vec!["tailnets".to_owned()], Vec::new()),
     };
-    limiter.retain_recent();
-    if limiter.check_key(&client.id).is_err() {
-        api.cluster.metrics().limit_hit(Limit::OauthTokens);
-        let detail = "this client requests too many tokens: use each one until it expires";
-        return Err(ApiError::new(ErrorKind::TooManyRequests, detail).into());
-    }
+    charge.check(api, client)?;
     let (token, secret_hash) = new_secret(SecretKind::OauthToken, &api.cluster.state())?;
     let body = TokenResponse {
         access_token: token.expose().as_str().to_owned(),

@@ -14,7 +14,9 @@ use hydrascale_net::client_address::{ClientAddress, report_refusal};
 use hydrascale_proto::state::v1::{IdTokenProof, OauthClientRow};
 use hydrascale_state::State;
 
-use super::oauth_token::{Exchange, Limiter, TokenError, TokenRequest, grant, read_form};
+use super::oauth_token::{
+    Exchange, Limiter, RateCharge, TokenError, TokenRequest, grant, read_form,
+};
 use crate::caller::client_name;
 use crate::credential::read_basic;
 use crate::error::{ApiError, ErrorKind};
@@ -44,7 +46,8 @@ pub(super) async fn exchange(
             .count_invalid(extensions.get())
             .inspect_err(|error| api.record_refusal(&extensions, error))?;
     }
-    let write = |attempt| redeem(&api, attempt, &limiter, &form, &extensions);
+    let charge = RateCharge::new(limiter);
+    let write = |attempt| redeem(&api, attempt, &charge, &form, &extensions);
     let redeemed = Box::pin(api.cluster.attempt(write)).await.map_err(ApiError::from)?;
     let (event, granted) = redeemed.map_err(|denial| refuse(&api, &extensions, denial))?;
     granted.inspect_err(|error| api.cluster.audit_refusal(event, &error.to_string()))
@@ -54,7 +57,7 @@ pub(super) async fn exchange(
 async fn redeem(
     api: &ApiState,
     attempt: Arc<Attempt>,
-    limiter: &Limiter,
+    charge: &RateCharge,
     form: &TokenRequest,
     request: &Extensions,
 ) -> Result<(AuditEvent, Result<Response, TokenError>), Denial> {
@@ -66,7 +69,7 @@ async fn redeem(
         valid_until_ms: workload.valid_until.unix_ms(),
     };
     let exchange = Exchange { proof, event: event.clone() };
-    Ok((event, grant(api, &attempt, limiter, client, form, Some(exchange)).await))
+    Ok((event, grant(api, &attempt, charge, client, form, Some(exchange)).await))
 }
 
 /// Reason why an exchange is refused.
