@@ -82,6 +82,7 @@ impl Visit {
             .filter(|_| self.sso.now() < session.expires_at)
             .ok_or_else(|| Reason::Expired.because("the session has ended"))?;
         self.event.actor = user.audit_name();
+        self.is_member = true;
         if user.is_suspended() {
             return Err(Reason::Suspended.because("the user is suspended"));
         }

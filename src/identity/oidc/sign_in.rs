@@ -151,7 +151,7 @@ impl Visit {
         let state = sso.cluster.state();
         let user = match self.authorize(&state, &verified) {
             Ok(preview) => preview.user,
-            Err(failure) if self.hides_account(&failure) => return Err(failure),
+            Err(failure) if self.hides_account() => return Err(failure),
             Err(failure) => return Err(with_group_advice(provider, &verified, failure)),
         };
         let account = Account::new(&sso, provider, &state, &user);

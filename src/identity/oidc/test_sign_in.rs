@@ -100,8 +100,6 @@ impl Visit {
         let user = Preview::of(&state, &verified.claims.sync_user(config))?.user;
         let refusal = self.authorize(&state, verified).err();
         if refusal.is_some() && !state.is_first() {
-            // If the report cannot be stored, this event goes to the tailnet's audit log.
-            (self.event.actor, self.event.source) = (String::new(), None);
             return Err(Reason::NotAllowed.because(NOT_ACCEPTED));
         }
         let account = Account::new(&self.sso, provider, &state, &user);

@@ -27,6 +27,8 @@ pub(super) struct Visit {
     pub(super) sso: Arc<Sso>,
     /// Audit record, which each step fills with the facts that it has verified.
     pub(super) event: AuditEvent,
+    /// True if the account is a user of the tailnet, or has passed all of its checks.
+    pub(super) is_member: bool,
     /// Secret in the cookie; a new one if the browser has none.
     browser: String,
     /// Path of the link, if it is still valid.
@@ -53,6 +55,7 @@ impl FromRequestParts<Arc<Sso>> for Visit {
                 action: "sso.sign_in".to_owned(),
                 target: String::new(),
             },
+            is_member: false,
             browser: format!("{:032x}", browser.unwrap_or_else(rand::random)),
             link: None,
             loopback: None,
@@ -105,6 +108,7 @@ impl Visit {
         verified.claims.check_allowed(config)?;
         let preview = Preview::of(state, &verified.claims.sync_user(config))?;
         let user = &preview.user;
+        self.is_member = state.user_by_provider_id(&user.provider_id).is_some();
         let is_lifted = |by: &SuspendedBy| {
             *by == SuspendedBy::Provider && verified.purpose.gives_lasting_access()
         };
@@ -112,6 +116,7 @@ impl Visit {
             return Err(Reason::Suspended.because(user.suspension_reason().unwrap_or_default()));
         }
         pending.authorize(state, user)?;
+        self.is_member = true;
         Ok(preview)
     }
 
@@ -123,16 +128,22 @@ impl Visit {
 
     /// Returns true if the tailnet must not learn who was refused. The account may belong to another
     /// tailnet, and anyone can send its owner a sign-in link.
-    pub(super) fn hides_account(&self, failure: &Failure) -> bool {
-        failure.reason == Reason::NotAllowed && !self.sso.cluster.is_first()
+    pub(super) fn hides_account(&self) -> bool {
+        !self.is_member && !self.sso.cluster.is_first()
     }
 
     /// Records a failure, and returns its page.
     pub(super) fn refuse(&self, failure: &Failure) -> Response {
         self.sso.metrics.failed(failure.reason);
-        if self.hides_account(failure) {
+        if self.hides_account() {
             let event = AuditEvent { actor: String::new(), source: None, ..self.event.clone() };
-            self.sso.cluster.audit_refusal(event, "the account is not allowed in this tailnet");
+            let has_account = !self.event.actor.is_empty();
+            let reason = if has_account {
+                "the account is not allowed in this tailnet"
+            } else {
+                &failure.detail
+            };
+            self.sso.cluster.audit_refusal(event, reason);
         } else {
             self.sso.cluster.audit_refusal(self.event.clone(), &failure.detail);
         }

@@ -134,3 +134,16 @@ async fn a_login_link_shows_an_additional_tailnet_nothing_about_a_refused_accoun
     assert_eq!(entry.refusal.as_deref(), Some("the account is not allowed in this tailnet"));
     assert_eq!(portal.alarms().await, "");
 }
+
+#[tokio::test]
+async fn an_additional_tailnet_does_not_learn_who_was_refused_for_a_missing_role() {
+    let mut portal = Portal::in_tailnet(Some("acme"), "roles: {auditor: [eng]}").await;
+    let next = portal.sso.cluster.applied_index() + 1;
+    portal.sign_in("/admin/devices").await.expect(403, "devices:core");
+    timeout(Duration::from_secs(30), portal.sso.cluster.wait_applied(next)).await.unwrap();
+    let state = portal.sso.cluster.state();
+    let entry = state.audit_log().before(u64::MAX).next().unwrap().entry.clone().unwrap();
+    assert_eq!([entry.actor, entry.source], ["", ""]);
+    assert_eq!(entry.refusal.as_deref(), Some("the account is not allowed in this tailnet"));
+    assert_eq!(portal.alarms().await, "");
+}
