@@ -17,7 +17,6 @@ mod progress;
 mod protobuf;
 mod stored_login;
 mod table;
-mod terminal;
 mod time;
 mod value;
 

@@ -6,14 +6,14 @@ use std::io::{self, BufRead, IsTerminal as _, Read as _, Write};
 
 use anyhow::{Context as _, bail};
 use hydrascale_config::OutputForm;
+use hydrascale_net::terminal::escape;
 use serde::Serialize;
 use serde_json::ser::PrettyFormatter;
 
 use crate::format::Format;
 use crate::progress::Progress;
 use crate::protobuf;
-use crate::table::Table;
-use crate::terminal::escape;
+use crate::table::{COLORS, Table};
 use crate::value::Value;
 
 /// Streams that commands print to and read from.
@@ -111,14 +111,10 @@ impl<'a> Output<'a> {
         self.out.is_closed
     }
 
-    /// Prints text: unchanged into a file or a pipe, and without control characters on a terminal.
+    /// Prints text with its control characters escaped.
     pub fn text(&mut self, text: impl Display) -> anyhow::Result<()> {
-        let written = if self.is_terminal {
-            write!(self.out, "{}", escape(&text.to_string()))
-        } else {
-            write!(self.out, "{text}")
-        };
-        written.context("cannot write to standard output")
+        let styles = if self.has_color() { COLORS } else { &[] };
+        print(&mut self.out, &text.to_string(), styles).context("cannot write to standard output")
     }
 
     /// Returns the result stream, for results that are not buffered, and the progress display.
@@ -134,8 +130,11 @@ impl<'a> Output<'a> {
         progress
     }
 
-    /// Prints bytes unchanged.
+    /// Prints the content of a file, which is escaped only on a terminal.
     pub fn bytes(&mut self, bytes: &[u8]) -> anyhow::Result<()> {
+        if self.is_terminal {
+            return self.text(String::from_utf8_lossy(bytes));
+        }
         self.out.write_all(bytes).context("cannot write to standard output")
     }
 
@@ -183,7 +182,7 @@ impl<'a> Output<'a> {
     /// Prints a message to the error stream, in addition to the result.
     pub fn note(&mut self, text: &str) {
         // A failure cannot be reported if this stream is closed too.
-        let _ = writeln!(self.err, "{}", escape(text));
+        let _ = print(self.err, &format!("{text}\n"), &[]);
     }
 
     /// Like [`Self::note`], for a fact that the machine-readable formats have in their result.
@@ -197,14 +196,14 @@ impl<'a> Output<'a> {
     /// Prints the error of a command.
     pub fn error(&mut self, message: &str) {
         let text = match self.format {
-            Format::Human => format!("Error: {}\n", escape(message)),
+            Format::Human => format!("Error: {message}\n"),
             Format::Json | Format::JsonLine | Format::Yaml => {
                 let value =
                     Value::Map(vec![("error".to_owned(), Value::String(message.to_owned()))]);
                 encode(self.format, &value).unwrap_or_else(|_| format!("Error: {message}\n"))
             }
         };
-        let _ = write!(self.err, "{text}");
+        let _ = print(self.err, &text, &[]);
     }
 
     /// Prints clap's message on invalid arguments as an error of one line, with a similar valid word.
@@ -249,7 +248,7 @@ impl<'a> Output<'a> {
 
     /// Asks a question on standard error, and returns the line that answers it.
     pub(super) fn ask(&mut self, question: &str) -> anyhow::Result<String> {
-        write!(self.err, "{} ", escape(question))?;
+        print(self.err, &format!("{question} "), &[])?;
         self.err.flush()?;
         let mut answer = String::new();
         let read = self.input.read_line(&mut answer);
@@ -260,9 +259,18 @@ impl<'a> Output<'a> {
     }
 }
 
+/// Writes escaped text. All results, errors, notes and questions pass through this function.
+fn print(stream: &mut dyn Write, text: &str, styles: &[&str]) -> io::Result<()> {
+    stream.write_all(escape(&text.replace("\r\n", "\n"), styles).as_bytes())
+}
+
 fn encode(format: Format, value: &Value) -> anyhow::Result<String> {
     match format {
-        Format::Yaml => Ok(serde_saphyr::to_string(value)?),
+        Format::Yaml => {
+            let yaml = serde_saphyr::to_string(value)?;
+            // Escaping would change an unquoted string. JSON is valid YAML, and quotes all strings.
+            if escape(&yaml, &[]) == yaml { Ok(yaml) } else { encode(Format::JsonLine, value) }
+        }
         Format::JsonLine => Ok(format!("{}\n", serde_json::to_string(value)?)),
         Format::Json | Format::Human => {
             let mut bytes = Vec::new();
@@ -342,8 +350,35 @@ mod tests {
             let mut err = io::sink();
             let mut input = io::empty();
             let mut output = Output::new(&mut out, &mut err, &mut input, is_terminal);
-            output.text(text).unwrap();
+            output.bytes(text.as_bytes()).unwrap();
             assert_eq!(String::from_utf8(out).unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn escape_sequences_in_a_webhook_url_reach_no_stream_in_any_format() {
+        let url = "https://a.test/\x1b]0;title\x07\x1b[39m\u{9b}2J\x7f\r\u{202e}";
+        let mut table = Table::new(&["URL"]);
+        table.row([url.into()]);
+        for format in [Format::Human, Format::Json, Format::JsonLine, Format::Yaml] {
+            let (out, err) = printed(format, |output| {
+                output.result(url, &url).unwrap();
+                output.list(&table, &[url]).unwrap();
+                output.note(url);
+                output.error(url);
+                output.confirm(url).unwrap();
+            });
+            let text = out + &err;
+            assert!(text.chars().all(|c| c.is_ascii_graphic() || " \t\n".contains(c)), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn escaping_keeps_the_values_of_json_and_yaml() {
+        let name = "a\u{200f}b";
+        for format in [Format::JsonLine, Format::Yaml] {
+            let (out, _) = printed(format, |output| output.result("", &[name]).unwrap());
+            assert_eq!(out, "[\"a\\u200fb\"]\n");
         }
     }
 

@@ -2,6 +2,10 @@
 
 use comfy_table::presets::NOTHING;
 use comfy_table::{Color, ColumnConstraint, ContentArrangement, ContentLineStyle};
+use hydrascale_net::terminal::escape;
+
+/// Escape sequences of a coloured table: red, green, cyan and the default colour. None can hide text.
+pub(super) const COLORS: &[&str] = &["\x1b[38;5;9m", "\x1b[38;5;10m", "\x1b[38;5;14m", "\x1b[39m"];
 
 /// A table.
 pub(super) struct Table {
@@ -113,7 +117,8 @@ impl Table {
 }
 
 fn styled(text: &str, color: Option<Color>, wanted: bool) -> comfy_table::Cell {
-    let cell = comfy_table::Cell::new(text);
+    // The width of a column depends on the escaped text.
+    let cell = comfy_table::Cell::new(escape(text, &[]));
     match color {
         Some(color) if wanted => cell.fg(color),
         Some(_) | None => cell,
@@ -123,6 +128,14 @@ fn styled(text: &str, color: Option<Color>, wanted: bool) -> comfy_table::Cell {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_table_keeps_its_colours_but_not_those_in_a_name() {
+        let mut table = Table::new(&["A", "B"]);
+        table.row([Cell::status("\x1b[39m", true), Cell::status("no", false)]);
+        let text = escape(&table.render(true), COLORS);
+        assert_eq!(text.matches("\\u001b").count(), 1, "{text}");
+    }
 
     #[test]
     fn columns_are_padded_and_joined_by_bars() {

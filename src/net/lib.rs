@@ -20,6 +20,7 @@ pub mod retry_after;
 pub mod socket;
 pub mod tailnet_path;
 pub mod tasks;
+pub mod terminal;
 pub mod unverified_tls;
 pub mod version;
 pub mod websocket;

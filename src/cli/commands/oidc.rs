@@ -142,13 +142,11 @@ async fn test(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     ];
     let line = |(name, value): (&str, &String)| match value.as_str() {
         "" => format!("{name:15}none"),
-        value => format!("{name:15}{}", value.replace(char::is_control, " ")),
+        value => format!("{name:15}{value}"),
     };
     context.out.result(&facts.map(line).join("\n"), &report)?;
-    for warning in &report.warnings {
-        context.out.note(&format!("warning: {}", warning.replace(char::is_control, " ")));
-    }
-    let refusal = report.refusal.replace(char::is_control, " ");
+    context.warn(&report.warnings);
+    let refusal = &report.refusal;
     ensure!(refusal.is_empty(), "a login would be refused: {refusal}");
     Ok(())
 }

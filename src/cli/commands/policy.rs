@@ -128,7 +128,7 @@ pub async fn run(command: PolicyCommand, context: &mut Context<'_, '_>) -> anyho
         PolicyCommand::Get { version, direct } => {
             direct.refuse()?;
             let text = fetch(context, version).await?;
-            context.out.text(text)
+            context.out.bytes(text.as_bytes())
         }
         PolicyCommand::Set { file, if_match, comment, direct } => {
             direct.refuse()?;

@@ -103,7 +103,7 @@ where
 {
     tracing_subscriber::fmt::layer::<Registry>()
         .json()
-        .with_writer(writer)
+        .with_writer(OneLine { inner: writer, has_colors: false })
         .map_event_format(|format| JsonWithReplicaId { format, id: replica_id })
         .boxed()
 }

@@ -27,8 +27,7 @@ pub(super) async fn log_in(
     let started: Authorization = answer.map_err(|error| error.to_refusal())?;
     out.note(&format!(
         "Open {} on any device, sign in, and enter the code {}",
-        started.verification_uri.escape_debug(),
-        started.user_code.escape_debug(),
+        started.verification_uri, started.user_code,
     ));
     let grant = [
         ("grant_type", "urn:ietf:params:oauth:grant-type:device_code"),

@@ -133,5 +133,5 @@ pub(super) async fn within_lifetime<T>(
 }
 
 pub(super) fn refusal(description: &str) -> anyhow::Error {
-    anyhow!("login refused: {}", description.replace(char::is_control, " "))
+    anyhow!("login refused: {description}")
 }
