@@ -76,6 +76,7 @@ fn rows_max(state: &State, table: &str) -> usize {
         "events" => QUEUED_EVENTS_MAX * state.webhooks().iter().count(),
         "scim_groups" => 20_000 * providers,
         "additional_tailnets" => 100_000,
+        "reserved_tailnet_names" => 1_000_000,
         "scim_users" => 100_000 * providers,
         "scim_members" => 1_000_000 * providers,
         // These have a retention, which the simulated year checks.

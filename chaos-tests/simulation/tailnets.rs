@@ -136,6 +136,9 @@ impl Run {
             }
             50..65 if is_operator => generator.next_of("UpdateTailnet", source, now),
             65..68 if is_operator => generator.next_of("DeleteTailnet", source, now),
+            68..78 if source.reserved_tailnet_names().next().is_some() => {
+                generator.next_of("ReleaseTailnetName", source, now)
+            }
             _ => generator.next(source, now),
         };
         if let Op::RegisterNode(registration) = &mut op

@@ -63,6 +63,31 @@ pub const DELETE_TAILNET_PROVIDER: Endpoint<NoBody, Empty, 2> = Endpoint::v1(
 .openapi("deleteTailnetProvider", "Disable sign-in to a tailnet at an identity provider")
 .parameters(&[NAME, PROVIDER]);
 
+pub const LIST_RESERVED_NAMES: Endpoint<NoBody, ReservedNameList> =
+    Endpoint::v1(Get, "/reserved-tailnet-name", Read(Tailnets), "tailnet.list_reserved_names")
+        .openapi("listReservedTailnetNames", "List the reserved names of deleted tailnets");
+
+pub const RELEASE_TAILNET_NAME: Endpoint<NoBody, Empty, 1> =
+    Endpoint::v1(Delete, "/reserved-tailnet-name/{name}", Write(Tailnets), "tailnet.release_name")
+        .sentence("released", "release %")
+        .openapi("releaseTailnetName", "Let another tailnet take the name of a deleted one")
+        .parameters(&[path("name", Kind::Text, "Reserved name.")]);
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct ReservedNameList {
+    pub names: Vec<ReservedTailnetName>,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ReservedTailnetName {
+    pub name: String,
+    /// ID of the deleted tailnet, as in the audit log.
+    pub tailnet_id: String,
+    #[schema(value_type = Time)]
+    pub reserved_at: Timestamp,
+}
+
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct TailnetList {
     pub tailnets: Vec<TailnetJson>,

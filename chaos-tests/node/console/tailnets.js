@@ -21,6 +21,7 @@ module.exports = async ({ open, serverUrl }) => {
   await operator.page.waitForURL(`${serverUrl}/console*`);
   await remove(operator);
   await tenant.field('API key').waitFor();
+  await release(operator);
 };
 
 async function create(operator) {
@@ -68,4 +69,12 @@ async function remove(operator) {
   await operator.fill('Name of the tailnet', 'acme');
   await operator.confirm('Delete');
   await operator.seeRow('acme', 'deleted');
+}
+
+async function release(operator) {
+  await administer('tailnets delete acme --now');
+  await operator.see('Reserved names');
+  await operator.click('Release');
+  await operator.confirm('Release name');
+  await administer('tailnets create acme');
 }

@@ -90,6 +90,7 @@ commands! {
     CreateTailnet 1 create_tailnet,
     UpdateTailnet 1 update_tailnet,
     DeleteTailnet 1 delete_tailnet,
+    ReleaseTailnetName 1 release_tailnet_name,
 
     ReplicaUp 3 replica_up,
     ReplicaDown 2 replica_down,

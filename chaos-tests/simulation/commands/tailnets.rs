@@ -3,7 +3,7 @@
 use hydrascale_proto::state::v1;
 use hydrascale_state::QUOTAS;
 
-use super::draw::{Draw, Drawn};
+use super::draw::{Draw, Drawn, Needs};
 
 const NAMES: [&str; 6] = ["acme", "Beta", "ci", "dev", "eu", "default"];
 
@@ -44,6 +44,11 @@ impl Draw<'_> {
 
     pub(super) fn delete_tailnet(&self) -> Drawn<v1::DeleteTailnet> {
         Ok(v1::DeleteTailnet { id: self.tailnet_id()?, force: self.chance(40) })
+    }
+
+    pub(super) fn release_tailnet_name(&self) -> Drawn<v1::ReleaseTailnetName> {
+        let row = self.pick(self.state.reserved_tailnet_names()).ok_or(Needs("DeleteTailnet"))?;
+        Ok(v1::ReleaseTailnetName { name: self.or_unknown(&row.name) })
     }
 
     fn tailnet_id(&self) -> Drawn<u64> {

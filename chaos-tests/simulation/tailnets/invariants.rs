@@ -69,6 +69,7 @@ fn check_unique(all: &Tailnets) -> Result<(), String> {
     for entry in entries.iter() {
         for name in entry.former_names.iter().chain([&entry.name]) {
             require!(names.insert(name), "unique: two tailnets have the name {name}");
+            require!(!all.first().is_tailnet_name_reserved(name), "unique: {name} is reserved");
         }
         let mut others = entries.iter().filter(|other| other.id != entry.id);
         require!(

@@ -86,10 +86,11 @@ impl Churn {
         Ok(Self { has_logins: false, ..churn })
     }
 
-    /// Removes an additional tailnet with all its data.
+    /// Removes an additional tailnet with all its data, and releases its name.
     pub(super) async fn delete_tailnet(&self, name: &str) -> Result<()> {
         let path = format!("/tailnet/{name}?now=true");
-        self.rest.ok("DELETE", &path, json!({})).await.map(drop)
+        self.rest.ok("DELETE", &path, json!({})).await?;
+        self.rest.ok("DELETE", &format!("/reserved-tailnet-name/{name}"), json!({})).await.map(drop)
     }
 
     async fn with_user(

@@ -136,13 +136,16 @@ impl Site {
         Ok(())
     }
 
-    /// A new tailnet can take the name, and gets nothing of the former one.
+    /// A new tailnet can take the released name, and gets nothing of the former one.
     async fn delete_for_good(&self) -> Result<()> {
         let cluster = &self.cluster;
         let stream = connect(cluster, &self.key).await?;
         run(cluster, "tailnets delete acme --now").await?;
         wait_for_end(stream).await?;
         check_refused(run(cluster, "tailnets restore acme").await, "no tailnet")?;
+        check_refused(run(cluster, "tailnets create acme").await, "tailnets release acme")?;
+        ensure!(names(cluster, "tailnets reserved").await? == ["acme", "staging"]);
+        run(cluster, "tailnets release acme").await?;
         run(cluster, "tailnets create acme").await?;
         ensure!(names(cluster, "nodes list --tailnet acme").await?.is_empty());
         ensure!(get(cluster, "/api/v1/node", &self.api_key).await?.status == 401);

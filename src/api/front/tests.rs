@@ -325,6 +325,16 @@ async fn a_repeated_creation_gives_no_second_client() {
 }
 
 #[tokio::test]
+async fn a_derived_name_avoids_the_name_of_a_deleted_tailnet() {
+    let world = World::new().await;
+    world.tailnets["default"].finalize_upgrade().await.unwrap();
+    world.ok("", "DELETE /api/v1/tailnet/acme?now=true", json!({})).await;
+    let body = json!({ "displayName": "Acme" });
+    let new = world.ok("", "POST /api/v2/organizations/-/tailnets", body).await;
+    assert_eq!(new["dnsName"], "acme-1.ts.internal");
+}
+
+#[tokio::test]
 async fn a_finding_appears_only_in_its_own_tailnet() {
     let world = World::new().await;
     world.tailnets["default"].finalize_upgrade().await.unwrap();

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use data_encoding::HEXLOWER;
 use hydrascale_api_types::tailnets::{
-    self as endpoints, NewTailnet, ProviderResponse, ProviderRules, TailnetChange, TailnetJson,
-    TailnetList,
+    self as endpoints, NewTailnet, ProviderResponse, ProviderRules, ReservedNameList,
+    ReservedTailnetName, TailnetChange, TailnetJson, TailnetList,
 };
 use hydrascale_api_types::{Empty, NoBody, ROLES, role_name};
 use hydrascale_cluster::alarm_findings;
@@ -18,7 +18,7 @@ use hydrascale_state::{
     FIRST_TAILNET_NAME, Part, QUOTAS, State, is_in_domain, normal_domain, removal_time,
 };
 use hydrascale_tailnets::Tailnets;
-use hydrascale_types::TailnetId;
+use hydrascale_types::{TailnetId, Timestamp};
 use reqwest::Url;
 
 use crate::blocking::run_blocking;
@@ -40,6 +40,8 @@ pub(crate) fn routes() -> Routes {
         .serve(endpoints::DELETE_TAILNET, delete)
         .serve(endpoints::SET_TAILNET_PROVIDER, set_provider)
         .serve(endpoints::DELETE_TAILNET_PROVIDER, delete_provider)
+        .serve(endpoints::LIST_RESERVED_NAMES, list_reserved_names)
+        .serve(endpoints::RELEASE_TAILNET_NAME, release_name)
 }
 
 async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<TailnetList> {
@@ -109,6 +111,22 @@ async fn delete(mut call: Call, [name]: Path<1>, _: NoBody) -> ApiResult<Empty> 
     let id = find_additional(&mut call, &name)?.id;
     let force = call.params()?.flag("now")?;
     call.propose(pb::DeleteTailnet { id, force }).await?;
+    Ok(Empty {})
+}
+
+async fn list_reserved_names(call: Call, _: Path<0>, _: NoBody) -> ApiResult<ReservedNameList> {
+    let state = call.state();
+    let names = state.reserved_tailnet_names().map(|row| ReservedTailnetName {
+        name: row.name.clone(),
+        tailnet_id: row.tailnet_id.to_string(),
+        reserved_at: Timestamp::from_unix_ms(row.reserved_at_ms),
+    });
+    Ok(ReservedNameList { names: names.collect() })
+}
+
+async fn release_name(mut call: Call, [name]: Path<1>, _: NoBody) -> ApiResult<Empty> {
+    call.set_target(format!("tailnet name {name:.63}"));
+    call.propose(pb::ReleaseTailnetName { name }).await?;
     Ok(Empty {})
 }
 

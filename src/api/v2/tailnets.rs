@@ -83,7 +83,8 @@ fn name_of(display_name: &str, all: &Tailnets) -> String {
         false => label_of(&format!("tailnet-{display_name}")),
     };
     free_label(&label, |candidate| {
-        all.find(candidate).or_else(|| all.find(&default_domain(candidate))).is_some()
+        all.first().is_tailnet_name_reserved(candidate)
+            || all.find(candidate).or_else(|| all.find(&default_domain(candidate))).is_some()
     })
 }
 

@@ -5,8 +5,8 @@ pub mod sso;
 use anyhow::ensure;
 use clap::{Args, Subcommand};
 use hydrascale_api_types::tailnets::{
-    CREATE_TAILNET, DELETE_TAILNET, GET_TAILNET, LIST_TAILNETS, NewTailnet, TailnetChange,
-    TailnetJson, UPDATE_TAILNET,
+    CREATE_TAILNET, DELETE_TAILNET, GET_TAILNET, LIST_RESERVED_NAMES, LIST_TAILNETS, NewTailnet,
+    RELEASE_TAILNET_NAME, TailnetChange, TailnetJson, UPDATE_TAILNET,
 };
 
 use self::sso::SsoCommand;
@@ -57,6 +57,13 @@ pub enum TailnetsCommand {
         /// Remove its data now, so that it cannot be brought back
         #[arg(long)]
         now: bool,
+    },
+    /// List the reserved names of deleted tailnets
+    Reserved,
+    /// Let another tailnet take the name of a deleted one
+    Release {
+        /// Reserved name
+        name: String,
     },
 }
 
@@ -165,6 +172,8 @@ pub async fn run(command: TailnetsCommand, context: &mut Context<'_, '_>) -> any
             .await
         }
         TailnetsCommand::Delete { name, now } => delete(&name, now, context).await,
+        TailnetsCommand::Reserved => list_reserved(context).await,
+        TailnetsCommand::Release { name } => release(&name, context).await,
     }
 }
 
@@ -238,6 +247,29 @@ async fn delete(name: &str, now: bool, context: &mut Context<'_, '_>) -> anyhow:
     let call = DELETE_TAILNET.call([&tailnet.id]).optional_query("now", now.then_some(true));
     let answer = context.api()?.call(call).await?;
     context.out.result(&format!("Tailnet {name} deleted. {effect}"), &answer)
+}
+
+async fn list_reserved(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let answer = context.api()?.call(LIST_RESERVED_NAMES.call([])).await?;
+    let mut table = Table::new(&["Name", "Tailnet ID", "Reserved since"]);
+    for reserved in &answer.names {
+        table.row([
+            reserved.name.as_str().into(),
+            reserved.tailnet_id.as_str().into(),
+            time::shown(Some(reserved.reserved_at)).into(),
+        ]);
+    }
+    context.out.list(&table, &answer.names)
+}
+
+async fn release(name: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let question = format!(
+        "The next tailnet named {name} gets the URL and the token issuer of the deleted one. \
+         Release the name?"
+    );
+    ensure!(context.is_forced() || context.out.confirm(&question)?, "the name stays reserved");
+    let answer = context.api()?.call(RELEASE_TAILNET_NAME.call([&name])).await?;
+    context.out.result(&format!("Name {name} released"), &answer)
 }
 
 fn describe(tailnet: &TailnetJson) -> String {

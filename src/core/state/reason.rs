@@ -454,9 +454,16 @@ hydrascale_machine::reasons! {
     tailnet_name_invalid(name)
         "the name {name:?} is invalid: it must start with a letter, and have at most 63 letters, \
          digits and inner hyphens";
+    tailnet_name_not_reserved(name) "the name {name} is not reserved: see `tailnets reserved`";
+    tailnet_name_reserved(name)
+        "the name {name} belonged to a deleted tailnet and is reserved: choose another name, or run \
+         `tailnets release {name}`";
     tailnet_name_taken(name)
         "a tailnet has or had the name {name}, perhaps a deleted one: see `tailnets list`, and \
          choose another name";
+    tailnet_names_too_many(count, max)
+        "{count} names of deleted tailnets are reserved, and the limit is {max}: release some with \
+         `tailnets release`";
     tailnet_not_found(id) "there is no tailnet {id}: see `tailnets list`";
     tailnet_not_initialised() "the tailnet does not exist yet: run `hydrascale cluster init`";
     tailnet_provider_admits_all()

@@ -91,6 +91,8 @@ tables! {
         marks flag(ssh_approvals), index index_ssh_approval, check validate_ssh_approval;
     0xb0 extra_records: ExtraRecords, in Optional,
         marks flag(extra_records), index index_references;
+    0xb2 reserved_tailnet_names: v1::ReservedTailnetNameRow, key String = |row| row.name.clone(),
+        in Map, marks nothing;
     0xb3 additional_tailnets: v1::TailnetEntry, key TailnetId = |row| TailnetId(row.id),
         at additional_tailnets.rows, marks key_in(tailnets), index index_tailnet_entry;
     0xb4 alarms: v1::AlarmRow, key String = |row| row.subject.clone(), in Map, marks flag(alarms);

@@ -252,6 +252,29 @@ fn a_deletion_can_be_undone_for_seven_days() {
 }
 
 #[test]
+fn no_tailnet_takes_a_name_of_a_deleted_one_until_it_is_released() {
+    for force in [true, false] {
+        let mut cluster = Cluster { level: hydrascale_machine::LEVEL_0_2, ..Cluster::new() };
+        cluster.update(v1::UpdateTailnet { name: Some("emca".to_owned()), ..Default::default() });
+        let id = cluster.ok(FIRST, create("other", "other.test"));
+        cluster.ok(FIRST, v1::DeleteTailnet { id: ACME.0, force });
+        cluster.pass(400 * DAY_MS);
+        for name in ["acme", "EMCA"] {
+            let rename =
+                v1::UpdateTailnet { id, name: Some(name.to_owned()), ..Default::default() };
+            for op in [Op::from(create(name, "b.test")), rename.clone().into()] {
+                assert!(cluster.refusal(FIRST, op).starts_with("tailnet_name_reserved"));
+            }
+            let release = || v1::ReleaseTailnetName { name: name.to_owned() };
+            assert!(cluster.refusal(TailnetId(id), release()).starts_with("command_of_cluster"));
+            cluster.ok(FIRST, release());
+            cluster.ok(FIRST, rename);
+            assert!(cluster.refusal(FIRST, release()).starts_with("tailnet_name_not_reserved"));
+        }
+    }
+}
+
+#[test]
 fn only_an_owner_or_a_key_with_the_scope_administers_tailnets() {
     let mut cluster = Cluster::new();
     for (number, scopes, is_allowed) in [

@@ -6,7 +6,7 @@ import { ApiError, path } from '../api';
 import { DialogButton, type Values, dialogItem } from '../form';
 import { can, change, live, read } from '../live';
 import { Menu } from '../menu';
-import type { ListTailnetsResponse, Tailnet } from '../openapi';
+import type { ListReservedTailnetNamesResponse, ListTailnetsResponse, ReservedTailnetName, Tailnet } from '../openapi';
 import { parameter, setParameters } from '../route';
 import { Table } from '../table';
 import { grouped } from '../text';
@@ -44,7 +44,29 @@ export function Tailnets() {
   return (
     <Page title="Tailnets" summary="Each tailnet has its own users, nodes, keys and policy." actions={create}>
       <Loaded from={readTailnets()} show={({ tailnets }) => <Found tailnets={tailnets} />} />
+      <ReservedNames />
     </Page>
+  );
+}
+
+function ReservedNames() {
+  const names = read<ListReservedTailnetNamesResponse>('/../../../api/v1/reserved-tailnet-name').data?.names;
+  if (!names?.length) return null;
+  const columns = {
+    Name: (row: ReservedTailnetName) => row.name,
+    Reserved: (row: ReservedTailnetName) => <Time at={row.reservedAt} />,
+  };
+  return (
+    <section>
+      <h2>Reserved names of deleted tailnets</h2>
+      <Table
+        rows={names}
+        columns={columns}
+        id={(row) => row.name}
+        actions={(row) => can('tailnets') && <DialogButton dialog={() => release(row.name)}>Release</DialogButton>}
+        empty="No name is reserved."
+      />
+    </section>
   );
 }
 
@@ -179,4 +201,12 @@ const remove = (tailnet: Tailnet) => ({
       throw new ApiError(`type ${tailnet.name} to delete this tailnet`, 400, 'body.name');
     await change(path`DELETE /v1/tailnet/${tailnet.id}`);
   },
+});
+
+const release = (name: string) => ({
+  title: `Release the name ${name}`,
+  content: <p>The next tailnet with this name gets the URL and the token issuer of the deleted one.</p>,
+  submit: 'Release name',
+  isDestructive: true,
+  action: () => change(path`DELETE /v1/reserved-tailnet-name/${name}`),
 });

@@ -46,6 +46,7 @@ commands! {
     CreateTailnet => create_tailnet, MIN, Cluster, Ready,  Write(Tailnets), Admin, Own;
     UpdateTailnet => update_tailnet, MIN, Cluster, Ready,  Write(Tailnets), Admin, Own;
     DeleteTailnet => delete_tailnet, MIN, Cluster, Ready,  Write(Tailnets), Admin, Own;
+    ReleaseTailnetName => release_tailnet_name, LEVEL_0_2, Cluster, Ready, Write(Tailnets), Admin, Own;
 
     // Settings
     UpdateSettings    => update_settings,     by(update_level), Cluster, Ready, Unlimited,       Admin, Own;

@@ -2,7 +2,7 @@
 //! expire. Every command does this before its own change, so that deadlines have the same effect
 //! for any sequence of commands. `Tick` is the command that does only this.
 
-use hydrascale_proto::state::v1::{SignInRow, TailnetEntry};
+use hydrascale_proto::state::v1::SignInRow;
 use hydrascale_types::NodeId;
 
 use crate::apply::txn::Txn;
@@ -37,7 +37,7 @@ impl Txn<'_> {
                 Deadline::SignIn(id) => self.delete::<SignInRow>(id),
                 Deadline::Grace(id) => self.end_grace(id),
                 Deadline::Access(id) => self.expire_access(id),
-                Deadline::Tailnet(id) => self.delete::<TailnetEntry>(id),
+                Deadline::Tailnet(id) => self.remove_tailnet_entry(id),
                 Deadline::Failback(id) => self.end_failback_delay(id),
                 Deadline::Expiry(id) => self.announce_expiry(id),
             }

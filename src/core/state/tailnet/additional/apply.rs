@@ -86,7 +86,7 @@ impl Txn<'_> {
     pub(crate) fn delete_tailnet(&mut self, op: &DeleteTailnet) -> OpResult {
         let mut entry = self.existing_entry(op.id)?;
         if op.force {
-            self.delete::<TailnetEntry>(TailnetId(op.id));
+            self.remove_tailnet_entry(TailnetId(op.id));
             return Ok(done(op.id));
         }
         entry.deleted_at_ms.get_or_insert_with(|| self.now().unix_ms());
@@ -118,6 +118,7 @@ impl Txn<'_> {
         if name == FIRST_TAILNET_NAME || holder.is_some_and(|holder| holder.id != own_id) {
             return Err(refuse(RefusalCode::AlreadyExists, reason::tailnet_name_taken(name)));
         }
+        self.check_tailnet_reservations(&name)?;
         Ok(name)
     }
 
