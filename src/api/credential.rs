@@ -48,16 +48,11 @@ impl Credential {
                 .and_then(|prefix| state.oauth_token(prefix))
                 .filter(|token| token.expires_at_ms > now.unix_ms())
                 .and_then(|token| Caller::with_token(token, state))
-                .ok_or_else(|| {
-                    unauthorized("the OAuth token is not valid or has expired: request a new one")
-                });
+                .ok_or_else(|| self.invalid());
         }
-        let stored =
-            prefix.and_then(|prefix| state.api_key_by_prefix(prefix)).ok_or_else(|| {
-                unauthorized(
-                    "the API key is not valid: create one with `apikeys create` on a replica",
-                )
-            })?;
+        let stored = prefix
+            .and_then(|prefix| state.api_key_by_prefix(prefix))
+            .ok_or_else(|| self.invalid())?;
         if stored.is_expired(now) {
             return Err(unauthorized(match stored.user_id {
                 Some(_) => "the API key has expired: run `hydrascale login` again",
@@ -65,6 +60,15 @@ impl Credential {
             }));
         }
         Caller::with_key(stored, state).ok_or_else(|| unauthorized("the API key is not valid"))
+    }
+
+    /// Returns the error for a credential that is unknown or has the wrong secret.
+    pub(super) fn invalid(&self) -> ApiError {
+        unauthorized(if self.0.kind() == SecretKind::OauthToken {
+            "the OAuth token is not valid or has expired: request a new one"
+        } else {
+            "the API key is not valid: create one with `apikeys create` on a replica"
+        })
     }
 }
 

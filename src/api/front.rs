@@ -18,9 +18,8 @@ use hydrascale_net::client_address::ClientAddress;
 use hydrascale_net::page::Page;
 use hydrascale_net::tailnet_path::take_tailnet;
 use hydrascale_state::rights::{Area, Rights};
-use hydrascale_state::secret::SecretKind;
-use hydrascale_state::{Locator, State, TAILNET_CLOSED};
-use hydrascale_tailnets::Tailnets;
+use hydrascale_state::{State, TAILNET_CLOSED};
+use hydrascale_tailnets::{CallerRoute, Tailnets};
 use hydrascale_types::TailnetId;
 use tokio::time::timeout;
 use tower::ServiceExt;
@@ -28,10 +27,13 @@ use tower::ServiceExt;
 use super::additional::Operator;
 use super::credential::{AcceptsOauth, Credential};
 use super::error::ApiError;
-use super::limits::ApiLimits;
 use super::state::{Access, ApiState};
-use super::v2::oauth_token::{self, EXCHANGE_PATH, FORM_BYTES_MAX, FORM_WAIT_MAX, TOKEN_PATH};
-use super::{Identity, REQUEST_TIMEOUT, identify, recheck, record_connection, record_use, v2};
+use super::v2::oauth_token::{
+    self, EXCHANGE_PATH, FORM_BYTES_MAX, FORM_WAIT_MAX, TOKEN_PATH, TokenError,
+};
+use super::{
+    Identity, REQUEST_TIMEOUT, identify, recheck, record_connection, record_use, refuse, v2,
+};
 use crate::v1::tailnets;
 
 /// Paths that clients use below the URL of any tailnet, and that are the same for all.
@@ -46,13 +48,11 @@ struct Front {
     api: ApiState,
     first: Router,
     open: OpenRoutes,
-    /// Bounds the reads for unknown credentials. The first tailnet then refuses them by its own limit.
-    unknown: ApiLimits,
 }
 
 /// Returns routes that pass each request to `first` or to an additional tailnet.
 pub fn with_additional_tailnets(first: Router, api: ApiState, open: OpenRoutes) -> Router {
-    let front = Front { api, first, open, unknown: ApiLimits::default() };
+    let front = Front { api, first, open };
     Router::new().fallback(route).with_state(Arc::new(front))
 }
 
@@ -76,41 +76,36 @@ async fn route(AxumState(front): AxumState<Arc<Front>>, mut request: Request) ->
 }
 
 impl Front {
-    /// A credential of an additional tailnet is unknown everywhere else.
     async fn route_api(&self, name: Option<&str>, request: Request) -> Response {
         let (mut parts, body) = request.into_parts();
-        if parts.uri.path().starts_with(V2) {
+        let is_v2 = parts.uri.path().starts_with(V2);
+        if is_v2 {
             parts.extensions.insert(AcceptsOauth);
         }
-        let credential = Credential::read(&parts.headers, &parts.extensions).ok();
-        let secret =
-            credential.map(|credential| credential.0).filter(|_| self.api.access == Access::ApiKey);
-        let home = match &secret {
-            Some(secret) => self.locate(&parts, |all| all.of_secret(secret).cloned()).await,
-            None => None,
-        };
-        let token =
-            home.as_ref().zip(secret.filter(|secret| secret.kind() == SecretKind::OauthToken));
-        let of_token = token
-            .and_then(|(home, secret)| Some(home.oauth_token(secret.prefix())?.tailnet_id))
-            .filter(|id| *id != 0)
-            .map(|id| id.to_string());
-        let all = self.api.cluster.tailnets();
-        let request = Request::from_parts(parts, body);
-        let is_named =
-            |id| name.is_none_or(|name| all.find(name).is_some_and(|tailnet| tailnet.id() == id));
-        let home = home
-            .map(|tailnet| tailnet.id())
-            .or_else(|| (self.api.access == Access::LocalTrust).then_some(TailnetId::FIRST));
-        match (home, of_token.as_deref().or(name)) {
-            (Some(TailnetId::FIRST), Some(target))
-                if of_token.is_some() || !is_named(TailnetId::FIRST) =>
-            {
-                self.pass_as_operator(target, name, request).await
+        match self.route_caller(name, &parts).await {
+            Ok(CallerRoute::Home(id)) => self.pass(id, Request::from_parts(parts, body)).await,
+            Ok(CallerRoute::Operator(target)) => {
+                self.pass_as_operator(&target, name, Request::from_parts(parts, body)).await
             }
-            (Some(id), _) if is_named(id) => self.pass(id, request).await,
-            _ => self.pass(TailnetId::FIRST, request).await,
+            Err(error) if is_v2 => v2::render_error(refuse(&self.api, &parts, error)).await,
+            Err(error) => refuse(&self.api, &parts, error),
         }
+    }
+
+    async fn route_caller(
+        &self,
+        name: Option<&str>,
+        request: &Parts,
+    ) -> Result<CallerRoute, ApiError> {
+        if self.api.access == Access::LocalTrust {
+            return Ok(self.api.cluster.tailnets().route_from_first(name));
+        }
+        let Ok(credential) = Credential::read(&request.headers, &request.extensions) else {
+            // Such a request can only get the API's documentation, or status 401.
+            return Ok(CallerRoute::Home(TailnetId::FIRST));
+        };
+        let route = self.locate(request, |all| all.route_caller(&credential.0, name)).await?;
+        route.ok_or_else(|| credential.invalid())
     }
 
     /// The credential of a request for an access token is in its form.
@@ -121,24 +116,20 @@ impl Front {
             return oauth_token::invalid_form().into_response();
         };
         let request = || Request::from_parts(parts.clone(), Body::from(bytes.clone()));
-        let home = match oauth_token::client_id(request()).await {
-            Some(id) => {
-                let locator = Locator::Secret(SecretKind::OauthClient, id);
-                let is_named = |all: &Tailnets, tailnet: &State| {
-                    name.is_none_or(|name| {
-                        all.find(name).is_some_and(|named| named.id() == tailnet.id())
-                    })
-                };
-                self.locate(&parts, |all| {
-                    all.holders(&locator)
-                        .find(|tailnet| tailnet.is_first() || is_named(all, tailnet))
-                        .cloned()
-                })
-                .await
-            }
-            None => None,
+        let client_id = match oauth_token::client_id(request()).await {
+            Ok(id) => id,
+            Err(error) => return error.into_response(),
         };
-        self.pass(home.map_or(TailnetId::FIRST, |tailnet| tailnet.id()), request()).await
+        let error = match self.locate(&parts, |all| all.route_oauth_client(&client_id, name)).await
+        {
+            Ok(Some(id)) => return self.pass(id, request()).await,
+            Ok(None) => oauth_token::refuse_unknown_client(&self.api, &parts),
+            Err(error) => {
+                self.api.record_refusal(&parts.extensions, &error);
+                error
+            }
+        };
+        TokenError::from(error).into_response()
     }
 
     async fn route_page(
@@ -150,29 +141,33 @@ impl Front {
         // An operator still needs the console of a closed tailnet.
         let is_console = parts.uri.path().starts_with("/console");
         match self.locate(&parts, find).await {
-            Some(state) if state.is_closed() && !is_console => Page::new("This tailnet is closed")
-                .status(StatusCode::FORBIDDEN)
-                .text(format!("Reason: {TAILNET_CLOSED}."))
-                .into_response(),
-            Some(state) => self.pass(state.id(), Request::from_parts(parts, body)).await,
-            None => no_tailnet(),
+            Ok(Some(state)) if state.is_closed() && !is_console => {
+                Page::new("This tailnet is closed")
+                    .status(StatusCode::FORBIDDEN)
+                    .text(format!("Reason: {TAILNET_CLOSED}."))
+                    .into_response()
+            }
+            Ok(Some(state)) => self.pass(state.id(), Request::from_parts(parts, body)).await,
+            Ok(None) => no_tailnet(),
+            Err(error) => error.into_response(),
         }
     }
 
     /// Looks for a tailnet. This replica may lag, so it looks again in the current states before it
     /// finds none.
-    async fn locate(
+    async fn locate<T>(
         &self,
         request: &Parts,
-        find: impl Fn(&Tailnets) -> Option<Arc<State>>,
-    ) -> Option<Arc<State>> {
+        find: impl Fn(&Tailnets) -> Option<T>,
+    ) -> Result<Option<T>, ApiError> {
         let cluster = &self.api.cluster;
         if let Some(found) = find(&cluster.tailnets()) {
-            return Some(found);
+            return Ok(Some(found));
         }
-        self.unknown.count_invalid(request.extensions.get()).ok()?;
-        cluster.linearizable().await.ok()?;
-        find(&cluster.tailnets())
+        cluster.check_serving()?;
+        self.api.limits.count_invalid(request.extensions.get())?;
+        cluster.linearizable().await?;
+        Ok(find(&cluster.tailnets()))
     }
 
     async fn pass(&self, id: TailnetId, request: Request) -> Response {

@@ -340,12 +340,16 @@ async fn answer(
     tailnet: Option<&str>,
     body: RecvStream,
 ) -> Answer {
-    // These choose the tailnet by their bodies.
-    let session = &match matches!(route, Route::Register | Route::Map)
-        && session.peer.capver >= OLDEST_SERVED_CAPVER
-    {
-        true => Arc::clone(session),
-        false => session.for_other_request(tailnet).await,
+    let is_routed_by_body = matches!(route, Route::Register | Route::Map);
+    let session = &if is_routed_by_body && session.peer.capver >= OLDEST_SERVED_CAPVER {
+        Arc::clone(session)
+    } else {
+        match Box::pin(session.for_other_request(tailnet)).await {
+            Ok(session) => session,
+            // An unsupported client is refused below, and operators see it in their list.
+            Err(_) if is_routed_by_body => Arc::clone(session),
+            Err(reply) => return Answer::Complete(reply),
+        }
     };
     let reply = match route {
         Route::Register | Route::Map if session.peer.capver < OLDEST_SERVED_CAPVER => {

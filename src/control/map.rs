@@ -21,7 +21,7 @@ use hydrascale_cluster::PathStreamGuard;
 use hydrascale_maps::map_stream::{MapKind, StreamEnd, StreamRequest};
 use hydrascale_netmap::{Encoding, encode, unknown_node_message};
 use hydrascale_state::lock::UpdateHash;
-use hydrascale_state::{Node, Processes, State};
+use hydrascale_state::{Processes, State};
 use hydrascale_types::tailcfg::MapRequest;
 use hydrascale_types::{NodeId, Release};
 use tokio::time::{sleep, timeout};
@@ -110,8 +110,9 @@ pub(super) async fn handle(
 ) -> Result<Option<Stream>, Reply> {
     let body = session.read_body(body).await?;
     let request: MapRequest = decode(&body)?;
-    let session = &session.for_map(tailnet, request.node_key).await?;
-    let node = authenticate(session, &request).await?;
+    let refuse = |reply| log_out_if_unknown(session, &request, reply);
+    let session = &session.for_map(tailnet, request.node_key).await.map_err(refuse)?;
+    let node = session.authenticate(&request.node_key).await.map_err(refuse)?;
     let is_report = !request.stream && request.omit_peers;
     if is_report {
         session.note_separate_update();
@@ -170,24 +171,19 @@ fn continues_stream(session: &Session, node: NodeId, request: &MapRequest) -> bo
         && cluster.halted().is_none()
 }
 
-/// Returns the node of the request.
-///
-/// # Errors
-/// Returns the response to send instead. For a stream of an unknown node that is a logout once:
-/// official clients retry after a 404 for ever, and keep their last netmap.
-async fn authenticate(session: &Session, request: &MapRequest) -> Result<Arc<Node>, Reply> {
+/// Replaces the 404 for a stream of an unknown node with a logout, once: official clients retry
+/// after a 404 for ever, and keep their last netmap.
+fn log_out_if_unknown(session: &Session, request: &MapRequest, reply: Reply) -> Reply {
     let key = request.node_key;
-    session.authenticate(&key).await.map_err(|reply| {
-        if !(request.stream && reply.is_not_found() && session.is_logout_due(key)) {
-            return reply;
-        }
-        let encoding = match request.compress == "zstd" {
-            true => Encoding::Zstd,
-            false => Encoding::Raw,
-        };
-        let message = unknown_node_message(session.peer.machine_key, key);
-        Reply::frames(encode(&message, encoding))
-    })
+    if !(request.stream && reply.is_not_found() && session.is_logout_due(key)) {
+        return reply;
+    }
+    let encoding = match request.compress == "zstd" {
+        true => Encoding::Zstd,
+        false => Encoding::Raw,
+    };
+    let message = unknown_node_message(session.peer.machine_key, key);
+    Reply::frames(encode(&message, encoding))
 }
 
 /// Returns the kind of map that the client gets.

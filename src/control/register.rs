@@ -23,6 +23,7 @@ use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::secret::{AuthId, SecretText};
 use hydrascale_state::{Node, State};
+use hydrascale_tailnets::NoRoute;
 use hydrascale_types::Release;
 use hydrascale_types::tailcfg::{RegisterRequest, RegisterResponse};
 
@@ -108,13 +109,40 @@ impl Registration {
         if let Some(response) = self.begin_without_read(tailnet).await? {
             return Ok(response);
         }
-        let chosen = self.session.for_registration(tailnet, &self.request).await?;
-        self.session = chosen.map_err(|error| {
-            self.session.log_refusal("register", &error);
-            Reply::json(&answer::refused(error))
-        })?;
+        let session = match self.session.for_registration(tailnet, &self.request).await? {
+            Ok(session) => session,
+            Err(NoRoute::UnknownKey) => return Ok(self.answer_unknown_key()),
+            Err(NoRoute::UnknownName(name)) => {
+                return Err(self.refuse_unaudited(&format!(
+                    "this server has no tailnet {name:.64}: check the end of the URL, and the \
+                     system policy of this device"
+                )));
+            }
+        };
+        let chosen = session.control.cluster().state().id();
+        if let Some(required) = self.session.other_required_tailnet(chosen, &self.request) {
+            return Err(self.refuse_unaudited(&format!(
+                "the system policy of this device requires the tailnet {required:.64}, but the key \
+                 or the URL is for another one"
+            )));
+        }
+        self.session = session;
         let response = self.take_step().await?;
         self.complete_lock(response).await
+    }
+
+    /// Answers a logout or an auth key that no tailnet knows, as an empty tailnet would.
+    fn answer_unknown_key(&self) -> RegisterResponse {
+        if let Step::Refuse(text) = self.decide(&State::default()) {
+            return answer::refused(text);
+        }
+        answer::key_expired()
+    }
+
+    /// Returns an error for the user that no tailnet's audit log records.
+    fn refuse_unaudited(&self, error: &str) -> Reply {
+        self.session.log_refusal("register", error);
+        Reply::json(&answer::refused(error))
     }
 
     /// Starts the interactive login of a node that this replica does not know, on the condition that

@@ -7,7 +7,7 @@ use hydrascale_cluster::{Alarm, Cluster};
 use hydrascale_config::PolicyMode;
 use hydrascale_netmap::NetmapConfig;
 use hydrascale_proto::state::v1 as pb;
-use hydrascale_state::secret::SecretText;
+use hydrascale_state::secret::{SecretKind, SecretText};
 use hydrascale_state::table_name;
 use hydrascale_state::testing::login;
 use hydrascale_types::FindingCode;
@@ -22,7 +22,7 @@ const NAMES: [&str; 3] = ["default", "acme", "evil"];
 
 /// Cluster with the tailnets of [`NAMES`]. Each has an owner and a node named `NAME-secret`.
 struct World {
-    _first: TestTailnet,
+    first: TestTailnet,
     tailnets: BTreeMap<&'static str, Cluster>,
     remote: Router,
     local: Router,
@@ -77,7 +77,7 @@ impl World {
         };
         let local = front(api.local());
         let remote = front(api);
-        Self { _first: first, tailnets, remote, local }
+        Self { first, tailnets, remote, local }
     }
 
     /// Returns a new API key of a tailnet.
@@ -307,6 +307,31 @@ async fn a_client_with_the_scope_gets_a_token_for_one_tailnet_and_can_delete_it(
     world.ok(token, "DELETE /api/v2/tailnet/2", json!({})).await;
     assert!(world.tailnets["acme"].state().is_deleted());
     assert_eq!(world.status("", "DELETE /api/v2/tailnet/-").await, 400);
+}
+
+#[tokio::test]
+async fn a_lagging_replica_does_not_treat_a_token_for_one_tailnet_as_an_operator() {
+    let world = World::new().await;
+    let replica = world.first.lagging().await;
+    let api = replica.api_state(Access::ApiKey);
+    let open: OpenRoutes = Arc::new(|_| Box::pin(std::future::ready(None)));
+    let front = with_additional_tailnets(crate::router(api.clone()), api, open);
+    let get = async |path: &str, token: &str| {
+        let request = Request::get(path).header("authorization", format!("Bearer {token}"));
+        front.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap().status().as_u16()
+    };
+    let body = json!({ "keyType": "client", "scopes": ["tailnets"] });
+    let client = world.ok("", "POST /api/v2/tailnet/-/keys", body).await;
+    let form = json!(format!("client_secret={}", client["key"].as_str().unwrap()));
+    // Uses up the limit on lookups.
+    for _ in 0..300 {
+        get("/t/void/console", "").await;
+    }
+    let answer = world.ok("remote", "POST /api/v2/oauth/token?tailnet=2", form).await;
+    let token = answer["access_token"].as_str().unwrap();
+    // If the limit has recovered meanwhile, the request goes to the token's tailnet.
+    let status = get("/api/v2/organizations/-/tailnets", token).await;
+    assert!(matches!(status, 429 | 404), "{status}");
 }
 
 #[tokio::test]

@@ -9,6 +9,7 @@ use std::time::Duration;
 use axum::extract::{DefaultBodyLimit, FromRequest, Query, Request, State as AxumState};
 use axum::http::StatusCode;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
+use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Form, Json, Router, routing};
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
@@ -21,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 use utoipa::ToSchema;
 
-use super::token_exchange::exchange;
+use super::token_exchange::{self, Denial, exchange};
 use crate::credential::{new_secret, read_basic};
 use crate::error::{ApiError, ErrorKind};
 use crate::state::ApiState;
@@ -253,12 +254,21 @@ pub(crate) fn invalid_form() -> TokenError {
 }
 
 /// Returns the ID of the OAuth client or the federated identity that a request names, unverified.
-pub(crate) async fn client_id(request: Request) -> Option<String> {
+pub(crate) async fn client_id(request: Request) -> Result<String, TokenError> {
     if request.uri().path() == TOKEN_PATH {
-        return Some(read(request).await.ok()?.1.prefix().to_owned());
+        return Ok(read(request).await?.1.prefix().to_owned());
     }
-    let user = read_basic(request.headers()).map(|(user, _)| user);
-    Some(read_form(request).await.ok()?.client_id).filter(|id| !id.is_empty()).or(user)
+    Ok(token_exchange::read(request).await?.client_id.trim().to_owned())
+}
+
+/// Records a request whose client no tailnet has, and returns the same error as for a wrong secret.
+pub(crate) fn refuse_unknown_client(api: &ApiState, request: &Parts) -> ApiError {
+    if request.uri.path() == EXCHANGE_PATH {
+        return token_exchange::refuse(api, &request.extensions, Denial::UnknownIdentity);
+    }
+    let error = invalid_client();
+    api.record_refusal(&request.extensions, &error);
+    error
 }
 
 async fn read(request: Request) -> Result<(TokenRequest, SecretText), TokenError> {

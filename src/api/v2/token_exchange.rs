@@ -32,14 +32,7 @@ pub(super) async fn exchange(
     request: Request,
 ) -> Result<Response, TokenError> {
     let extensions = request.extensions().clone();
-    let (user, _) = read_basic(request.headers()).unwrap_or_default();
-    let mut form = read_form(request).await?;
-    if form.client_id.is_empty() {
-        form.client_id = user;
-    }
-    if form.client_id.is_empty() || form.jwt.is_empty() {
-        return Err(ApiError::bad_request("client_id and jwt are required").into());
-    }
+    let form = read(request).await?;
     // A token that the local state accepts is never limited, so strangers cannot lock out workloads.
     if verify(&api, &api.cluster.state(), &form).await.is_err() {
         api.limits
@@ -51,6 +44,19 @@ pub(super) async fn exchange(
     let redeemed = Box::pin(api.cluster.attempt(write)).await.map_err(ApiError::from)?;
     let (event, granted) = redeemed.map_err(|denial| refuse(&api, &extensions, denial))?;
     granted.inspect_err(|error| api.cluster.audit_refusal(event, &error.to_string()))
+}
+
+/// Reads the form of an exchange.
+pub(super) async fn read(request: Request) -> Result<TokenRequest, TokenError> {
+    let (user, _) = read_basic(request.headers()).unwrap_or_default();
+    let mut form = read_form(request).await?;
+    if form.client_id.is_empty() {
+        form.client_id = user;
+    }
+    if form.client_id.is_empty() || form.jwt.is_empty() {
+        return Err(ApiError::bad_request("client_id and jwt are required").into());
+    }
+    Ok(form)
 }
 
 /// Verifies the ID token, and returns the audit event with the result of the grant.
@@ -73,7 +79,7 @@ async fn redeem(
 }
 
 /// Reason why an exchange is refused.
-enum Denial {
+pub(super) enum Denial {
     UnknownIdentity,
     Token { identity: String, cause: Refusal },
 }
@@ -93,7 +99,7 @@ async fn verify<'a>(
 }
 
 /// Records the cause, and returns the error that is the same for all causes.
-fn refuse(api: &ApiState, request: &Extensions, denial: Denial) -> ApiError {
+pub(super) fn refuse(api: &ApiState, request: &Extensions, denial: Denial) -> ApiError {
     let (target, cause) = match denial {
         // The ID is not recorded: it may be a secret, and invented IDs would displace other records.
         Denial::UnknownIdentity => {

@@ -6,6 +6,7 @@
 mod apply;
 mod index;
 mod removed;
+mod routing;
 mod rows;
 #[cfg(test)]
 mod tests;
@@ -20,6 +21,7 @@ use imbl::OrdMap;
 pub use self::apply::{Applied, Changes};
 use self::index::Index;
 use self::removed::Remains;
+pub use self::routing::{CallerRoute, DeviceRoute, NoRoute};
 pub use self::rows::{DecodedRow, Loader};
 
 /// States of all tailnets at one log position. Cloning is cheap.

@@ -86,6 +86,11 @@ impl State {
         &self.additional_tailnets
     }
 
+    /// Returns true if the cluster has ever had more than one tailnet.
+    pub fn is_multi_tenant(&self) -> bool {
+        !self.is_first() || self.tailnet().is_some_and(|tailnet| tailnet.last_tailnet_id != 0)
+    }
+
     pub(crate) fn index_tailnet_entry(
         &mut self,
         id: &TailnetId,
