@@ -8,6 +8,7 @@ mod isolation;
 mod life_cycle;
 mod logins;
 mod relay;
+mod removed;
 mod settings;
 
 use std::time::Duration;
@@ -31,6 +32,7 @@ pub(crate) fn group() -> Group {
             LIMIT, NEEDS;
             "two tailnets with equal addresses and routes stay apart over a kill and a restore" => isolation::equal_addresses,
             "the settings of an additional tailnet take effect, within the operator's limits" => settings::take_effect,
+            "a removed device is offered to no other tailnet until someone logs it in" => removed::current_client,
             "a system policy requires a tailnet" => logins::required_tailnet,
             "a second database of headscale becomes an additional tailnet, and its clients move" => import::second_database,
         })
@@ -41,5 +43,9 @@ pub(crate) fn group() -> Group {
         .ci(scenarios! {
             LIMIT, &[Program::Server, Program::Haproxy, Program::Tailscale, Program::Chromium, Program::NodePackages];
             "single sign-on admits only the tailnet's own users, with its own roles" => logins::single_sign_on,
+        })
+        .release(scenarios! {
+            LIMIT, &[Program::Server, Program::Haproxy, Program::TailscaleOldest];
+            "a removed device with the oldest client is offered to no other tailnet" => removed::oldest_client,
         })
 }

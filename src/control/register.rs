@@ -8,6 +8,7 @@ mod audit;
 mod auth_key;
 mod lock;
 mod login_hostinfo;
+mod removed;
 mod step;
 mod tags;
 
@@ -23,7 +24,7 @@ use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::secret::{AuthId, SecretText};
 use hydrascale_state::{Node, State};
-use hydrascale_tailnets::NoRoute;
+use hydrascale_tailnets::{KeyRotation, NoRoute, new_auth_id};
 use hydrascale_types::Release;
 use hydrascale_types::tailcfg::{RegisterRequest, RegisterResponse};
 
@@ -46,6 +47,9 @@ pub(super) async fn handle(
     };
     match registration.run(tailnet).await {
         Ok(response) => {
+            if response.node_key_expired {
+                *session.key_rotation.lock() = Some(Box::new((&registration.request).into()));
+            }
             if !response.error.is_empty() {
                 session.log_refusal("register", &response.error);
                 let cluster = registration.session.control.cluster();
@@ -76,6 +80,8 @@ async fn read(session: &Arc<Session>, body: RecvStream) -> Result<Registration, 
     // Decoded, it can take eight times the memory of its text.
     let hostinfo = request.hostinfo.take();
     let release = hostinfo.as_ref().and_then(|hostinfo| Release::parse(&hostinfo.ipn_version));
+    let is_official_client =
+        hostinfo.as_ref().is_some_and(|hostinfo| !hostinfo.backend_log_id.is_empty());
     let mut requested_tags = hostinfo.map(|hostinfo| hostinfo.request_tags).unwrap_or_default();
     if requested_tags.len() > REQUESTED_TAGS_MAX {
         session.control.metrics().limit_hit(Limit::BodyBytes);
@@ -87,8 +93,17 @@ async fn read(session: &Arc<Session>, body: RecvStream) -> Result<Registration, 
         requested_tags = Vec::new();
         hostinfo_json = login_hostinfo::shorten(&hostinfo_json).unwrap_or_default();
     }
+    let previous = session.key_rotation.lock().take().map(|keys| *keys);
     let session = Arc::clone(session);
-    Ok(Registration { session, request, hostinfo_json, requested_tags, release })
+    Ok(Registration {
+        session,
+        request,
+        hostinfo_json,
+        requested_tags,
+        release,
+        is_official_client,
+        previous,
+    })
 }
 
 /// Registration request of one client.
@@ -102,6 +117,10 @@ struct Registration {
     requested_tags: Vec<String>,
     /// `tailcfg.Hostinfo.IPNVersion`.
     release: Option<Release>,
+    /// True if the request has a `BackendLogID`, without which Tailscale's Go code does not register.
+    is_official_client: bool,
+    /// Previous registration of the session, if its response has asked for a new node key.
+    previous: Option<KeyRotation>,
 }
 
 impl Registration {
@@ -160,7 +179,7 @@ impl Registration {
         let control = &session.control;
         let state = control.cluster().state();
         let is_too_old = || old_clients::login_error(&session, self.release).is_some();
-        if self.decide(&state) != Step::Begin || is_too_old() {
+        if self.decide(&state) != Step::Begin || !self.may_begin_login(&state) || is_too_old() {
             return Ok(None);
         }
         control.admit_registration()?;
@@ -192,6 +211,9 @@ impl Registration {
                 (Err(error), None) => return answer_error(error),
             };
             step = self.decide(&state);
+        }
+        if step == Step::Begin && !self.may_begin_login(&state) {
+            return self.withhold_login(&state);
         }
         if matches!(step, Step::Admit(_, None) | Step::Begin) {
             if let Some(error) = old_clients::login_error(&self.session, self.release) {
@@ -327,7 +349,7 @@ impl Registration {
             // The oldest pending login is dropped.
             control.metrics().limit_hit(Limit::PendingLogins);
         }
-        let auth_id = AuthId::from_random(rand::random());
+        let auth_id = new_auth_id(&control.cluster().state(), rand::random());
         let op = Op::StartLogin(pb::StartLogin {
             auth_id: auth_id.to_string(),
             machine_key: self.machine_key(),
@@ -372,7 +394,7 @@ impl Registration {
                     Some(node) if node.machine_key == self.session.peer.machine_key => {
                         Ok(answer::authorized(&state, node))
                     }
-                    Some(_) | None => self.begin(false).await,
+                    Some(_) | None => self.renew_login(&state, &auth_id).await,
                 };
             }
             self.session.wait_for_login(decided).await?;

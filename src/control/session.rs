@@ -18,6 +18,7 @@ use h2::RecvStream;
 use hydrascale_budget::{Permit, Refusal, Source};
 use hydrascale_cluster::SessionStart;
 use hydrascale_state::{Locator, Node};
+use hydrascale_tailnets::KeyRotation;
 use hydrascale_types::tailcfg::{self, DecodeError};
 use hydrascale_types::{MachineKey, NodeKey, TailnetId};
 use parking_lot::Mutex;
@@ -84,6 +85,8 @@ pub(super) struct Shared {
     logged_in_at: Mutex<Option<Instant>>,
     /// Tailnet of the last registration or map request.
     pub(super) last_tailnet: Mutex<Option<TailnetId>>,
+    /// Last registration, if its response has asked for a new node key.
+    pub(super) key_rotation: Mutex<Option<Box<KeyRotation>>>,
     /// Parent of the session's spans and events. It is not entered, which would add to the cost of each delta.
     pub(super) span: Span,
     /// Transmission progress of large frames.
@@ -121,6 +124,7 @@ impl Session {
             ),
             peer,
             last_tailnet: Mutex::default(),
+            key_rotation: Mutex::default(),
             progress: Progress::default(),
             pings: PingTimes::new(),
             bodies: Semaphore::new(BODIES_PER_SESSION_MAX),

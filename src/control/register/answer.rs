@@ -3,7 +3,7 @@
 use hydrascale_proto::state::v1::{Refusal, RefusalCode};
 use hydrascale_state::secret::AuthId;
 use hydrascale_state::{Node, State};
-use hydrascale_types::tailcfg::{Login, RegisterResponse, User, plain};
+use hydrascale_types::tailcfg::{Base64, Login, RegisterResponse, User, plain};
 
 /// Returns the response for an admitted node.
 pub(super) fn authorized(state: &State, node: &Node) -> RegisterResponse {
@@ -33,6 +33,13 @@ pub(super) fn authorized(state: &State, node: &Node) -> RegisterResponse {
 /// Returns the response after which the client creates a new node key and registers again.
 pub(super) fn key_expired() -> RegisterResponse {
     RegisterResponse { node_key_expired: true, ..RegisterResponse::default() }
+}
+
+/// Like [`key_expired`], but also for a key that an official client has just generated: it treats
+/// the expiry of such a key as an error, unless the response has a signature to extend. This one
+/// does not decode, so the client signs nothing.
+pub(super) fn rotate_key() -> RegisterResponse {
+    RegisterResponse { node_key_signature: Some(Base64(vec![0])), ..key_expired() }
 }
 
 /// Returns an error for the user; the client repeats the same request with growing delays.

@@ -5,6 +5,7 @@
 
 mod apply;
 mod index;
+mod login_origin;
 mod removed;
 mod routing;
 mod rows;
@@ -20,6 +21,7 @@ use imbl::OrdMap;
 
 pub use self::apply::{Applied, Changes};
 use self::index::Index;
+pub use self::login_origin::{KeyRotation, LoginOrigin, has_issued, new_auth_id};
 use self::removed::Remains;
 pub use self::routing::{CallerRoute, DeviceRoute, NoRoute};
 pub use self::rows::{DecodedRow, Loader};
