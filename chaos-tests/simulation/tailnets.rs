@@ -3,6 +3,7 @@
 //! Invariants and decisions: `tailnets/DESIGN.md`.
 
 mod invariants;
+mod routing;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,12 +21,15 @@ use rand::seq::IteratorRandom;
 use rand::{Rng, SeedableRng};
 
 use self::invariants::Store;
+use self::routing::History;
 use crate::log::{START, later};
 use crate::series::Report;
 
 const COMMANDS: u64 = 500;
 /// Number of tailnets that a seed tries to have, including the first.
 const TAILNETS: usize = 4;
+/// Number of commands between the states on which routing is checked.
+const ROUTING_INTERVAL: usize = 50;
 /// Things that a series must have seen.
 pub(crate) const REQUIRED_COUNTS: [&str; 6] = [
     "commands compared",
@@ -71,7 +75,9 @@ pub(crate) fn run(seed: u64, planted: Option<Bug>) -> Report {
     };
     let result = (1..=COMMANDS).try_for_each(|index| run.step(index));
     let ids = Vec::from_iter(run.generators.keys().copied());
-    let result = result.and_then(|()| ids.into_iter().try_for_each(|id| run.compare_alone(id)));
+    let result = result
+        .and_then(|()| ids.into_iter().try_for_each(|id| run.compare_alone(id)))
+        .and_then(|()| run.check_routing());
     plant(None);
     Report {
         seed,
@@ -184,6 +190,17 @@ impl Run {
         }
         self.count("commands compared", compared);
         Ok(())
+    }
+
+    fn check_routing(&self) -> Result<(), String> {
+        let mut history = History::default();
+        for state in self.log.iter().filter_map(|entry| entry.after.get(entry.tailnet)) {
+            history.record(state);
+        }
+        self.log.iter().rev().step_by(ROUTING_INTERVAL).try_for_each(|entry| {
+            let checked = history.check(&entry.after);
+            checked.map_err(|violation| format!("{violation}; after command {}", entry.ctx.index))
+        })
     }
 
     fn count(&mut self, name: &str, number: usize) {
