@@ -5,6 +5,9 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
+use protox::prost_reflect::prost_types::DescriptorProto;
+use protox::prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
+
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=hydrascale");
     let mut files = Vec::new();
@@ -12,8 +15,11 @@ fn main() -> Result<(), Box<dyn Error>> {
     files.sort();
     let descriptors = protox::compile(&files, ["."])?;
     let state = descriptors.file.iter().filter(|file| file.package() == "hydrascale.state.v1");
-    let command = state
-        .flat_map(|file| &file.message_type)
+    let messages = Vec::from_iter(state.flat_map(|file| &file.message_type));
+    let footprints: String = messages.iter().copied().map(footprint).collect();
+    fs::write(Path::new(&env::var("OUT_DIR")?).join("footprints.rs"), footprints)?;
+    let command = messages
+        .iter()
         .find(|message| message.name() == "Command")
         .ok_or("the message Command is missing")?;
     extend_commands(command.field.iter().map(|field| (field.name(), field.type_name())))?;
@@ -57,6 +63,30 @@ fn extend_commands<'a>(
     );
     let file = Path::new(&env::var("OUT_DIR")?).join("commands.rs");
     Ok(fs::write(file, code)?)
+}
+
+/// Returns the implementation of `Footprint` for a message.
+fn footprint(message: &DescriptorProto) -> String {
+    let mut sum = "0".to_owned();
+    for field in &message.field {
+        let name = field.name();
+        if field.oneof_index.is_some() && !field.proto3_optional() {
+            // The alternatives of a `oneof` have no field of their own. No row has one.
+            sum = "prost::Message::encoded_len(self) as u64".to_owned();
+            break;
+        } else if matches!(field.r#type(), Type::String | Type::Bytes | Type::Message) {
+            sum += &format!(" + self.r#{name}.heap_bytes()");
+        } else if field.label() == Label::Repeated {
+            sum += &format!(" + 8 * self.r#{name}.len() as u64");
+        }
+    }
+    format!(
+        "impl crate::footprint::Footprint for {} {{
+            #[inline]
+            fn heap_bytes(&self) -> u64 {{ {sum} }}
+        }}\n",
+        message.name()
+    )
 }
 
 /// Writes the descriptors of a file and its imports.

@@ -41,6 +41,14 @@ pub fn check_rows(state: &State, rows: impl IntoIterator<Item = Row>) -> Vec<Vio
             require!(
                 found,
                 Reload,
+                loaded.stored_bytes() == state.stored_bytes(),
+                "apply has counted {} stored bytes, but the rows have {}",
+                state.stored_bytes(),
+                loaded.stored_bytes()
+            );
+            require!(
+                found,
+                Reload,
                 loaded == *state,
                 "the loaded state differs from the applied state"
             );

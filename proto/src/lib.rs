@@ -1,6 +1,6 @@
 //! Generated protobuf types: RPC between replicas and Raft log (`raft::v1`), commands and rows
-//! (`state::v1`), packets between relays (`relay::v1`). This crate has no logic; the `.proto` files
-//! below `hydrascale/` contain the documentation.
+//! (`state::v1`), packets between relays (`relay::v1`). The `.proto` files below `hydrascale/`
+//! contain the documentation.
 #![allow(
     missing_docs,
     unreachable_pub,
@@ -13,6 +13,8 @@
     rustdoc::invalid_html_tags,
     reason = "generated code; the .proto files are the documentation"
 )]
+
+pub mod footprint;
 
 /// Encoded `FileDescriptorSet` of the gRPC API `headscale.v1`.
 pub const HEADSCALE_DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/headscale.bin"));
@@ -67,6 +69,7 @@ pub mod state {
     pub mod v1 {
         include!(concat!(env!("OUT_DIR"), "/hydrascale.state.v1.rs"));
         include!(concat!(env!("OUT_DIR"), "/commands.rs"));
+        include!(concat!(env!("OUT_DIR"), "/footprints.rs"));
     }
 }
 

@@ -232,6 +232,8 @@ fn collect_tailnet(
     for (table, count) in state.row_counts() {
         scrape.gauge(&format!("stored_{table}"), "Rows in the state", count)?;
     }
+    let bytes: u64 = cluster.tailnets().iter().map(|tailnet| tailnet.stored_bytes()).sum();
+    scrape.gauge("stored_bytes", "Estimated memory of the data of all tailnets", bytes as f64)?;
     let help = "Online subnet routers that did not answer their last probe";
     scrape.gauge("routers_failing", help, state.failing_routers().count())?;
     let online = state.nodes().filter(|node| state.is_connected(node));

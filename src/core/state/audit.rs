@@ -193,7 +193,7 @@ mod tests {
             }),
             ..AuditRow::default()
         });
-        AuditRow::set(state, record.id, Some(record));
+        AuditRow::store(state, record.id, Some(record));
     }
 
     fn excess(state: &State, before_ms: i64, bytes_max: u64) -> Vec<u64> {
@@ -210,7 +210,7 @@ mod tests {
             (0..100).for_each(|_| add(&mut state, 1, "node.login", refusal));
             let ids = excess(&state, 0, 4000);
             assert_eq!(ids[..2], [3, 4]);
-            ids.into_iter().for_each(|id| AuditRow::set(&mut state, id, None));
+            ids.into_iter().for_each(|id| AuditRow::store(&mut state, id, None));
             assert!(excess(&state, 0, 4000).is_empty() && state.audit.records.len() > 10);
         }
     }

@@ -24,6 +24,7 @@ mod routes;
 pub mod secret;
 mod services;
 pub mod settings;
+mod stored;
 mod tables;
 mod tailnet;
 mod users;

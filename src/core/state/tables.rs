@@ -30,7 +30,7 @@ use self::declare::{first, mark, storage, tables};
 use self::index::Index;
 use self::load_error::RowError;
 use self::record::Rules;
-pub(crate) use self::record::{Direct, Loadable, Record, Storage};
+pub(crate) use self::record::{Direct, Loadable, Record, Storage, row_bytes};
 use crate::cluster::derp_sources::DerpSources;
 use crate::cluster::rows::ClusterRows;
 use crate::credentials::creators::Creators;
@@ -40,6 +40,7 @@ use crate::names::reservations::Registry;
 use crate::routes::routers::Primary;
 use crate::services::ServiceRegion;
 use crate::settings::Resolved;
+use crate::stored::StoredBytes;
 use crate::{
     AdditionalTailnets, ApiKey, AuditLog, Change, Directories, Entity, ExtraRecords, Lock,
     MapStream, Node, PendingLogin, PolicyVersion, PreAuthKey, Replica, Service, Services,
@@ -65,6 +66,7 @@ tables! {
         /// Values in effect; `None` before the tailnet exists.
         settings: Option<Arc<Resolved>>,
         index: Index,
+        stored: StoredBytes,
     }
 
     // Rows are loaded in tag order, so a table comes after the tables to which it refers.
@@ -183,6 +185,18 @@ impl State {
 /// Returns the name of the table to which the row with this key belongs.
 pub fn table_name(key: &[u8]) -> Option<&'static str> {
     Table::of(key).map(|table| table.name)
+}
+
+/// Number of declarations above.
+pub(crate) const TABLE_COUNT: usize = TAGS.len();
+
+/// Returns the position of the first declaration with this tag.
+const fn position_of(tag: u8) -> usize {
+    let mut position = 0;
+    while TAGS[position] != tag {
+        position += 1;
+    }
+    position
 }
 
 /// Description of a table for code that handles all tables alike.

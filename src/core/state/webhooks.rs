@@ -15,7 +15,7 @@ use hydrascale_types::{NodeId, Timestamp};
 use imbl::OrdMap;
 
 use self::event_types::is_subscribed;
-use super::tables::{Record, Storage};
+use super::tables::{Record, Storage, row_bytes};
 use super::{Change, NodeChange, State};
 use crate::tables::load_error::RowError;
 
@@ -87,8 +87,9 @@ impl Webhooks {
 }
 
 impl Storage for WebhookCountersRow {
-    fn set(state: &mut State, (): (), row: Option<Self>) {
+    fn set(state: &mut State, (): (), row: Option<Self>) -> u64 {
         state.webhooks.counters = row.unwrap_or_default();
+        0
     }
 
     fn rows(state: &State) -> impl Iterator<Item = Row> {
@@ -98,12 +99,13 @@ impl Storage for WebhookCountersRow {
 }
 
 impl Storage for EventRow {
-    fn set(state: &mut State, (webhook_id, number): Self::Key, row: Option<Self>) {
+    fn set(state: &mut State, (webhook_id, number): Self::Key, row: Option<Self>) -> u64 {
         let queue = state.webhooks.queues.entry(webhook_id).or_default();
-        match row {
+        let old = match row {
             Some(event) => queue.insert(number, Arc::new(event)),
             None => queue.remove(&number),
         };
+        row_bytes(old.as_deref())
     }
 
     fn rows(state: &State) -> impl Iterator<Item = Row> {

@@ -14,7 +14,7 @@ use imbl::OrdMap;
 use crate::lock::{Authority, KeySignature, Update, UpdateHash};
 use crate::tables::codec::{encode, optional};
 use crate::tables::load_error::RowError;
-use crate::tables::{Codec, Loadable, Record, Storage};
+use crate::tables::{Codec, Loadable, Record, Storage, row_bytes};
 use crate::{Node, State};
 
 /// State of Tailnet Lock. Cloning is cheap.
@@ -125,6 +125,7 @@ impl Codec for LockUpdate {
 impl Loadable for LockUpdate {
     fn load(self, state: &mut State) -> Result<(), RowError> {
         let invalid = |_| RowError::Field("update");
+        state.stored.replace::<Self>(0, row_bytes(Some(&self)));
         let position = match &mut state.lock.chain {
             Some(chain) => Arc::make_mut(chain).push(self.update).map_err(invalid)?,
             none => {
@@ -138,6 +139,7 @@ impl Loadable for LockUpdate {
     /// Removes the whole chain.
     fn unload(self, state: &mut State) {
         state.lock.chain = None;
+        state.count_lock_chain();
     }
 
     fn stored_rows(state: &State) -> impl Iterator<Item = Row> {
@@ -146,9 +148,21 @@ impl Loadable for LockUpdate {
     }
 }
 
+impl State {
+    /// Counts the stored bytes of the chain after a command has changed it.
+    pub(crate) fn count_lock_chain(&mut self) {
+        let updates = self.lock.chain.iter().flat_map(|chain| chain.updates().cloned());
+        let bytes =
+            updates.map(|update| row_bytes(Some(&LockUpdate { position: 0, update }))).sum();
+        let old = self.stored.of::<LockUpdate>();
+        self.stored.replace::<LockUpdate>(old, bytes);
+    }
+}
+
 impl Storage for PendingLockRow {
-    fn set(state: &mut State, (): (), row: Option<Self>) {
+    fn set(state: &mut State, (): (), row: Option<Self>) -> u64 {
         state.lock.pending_by = row.map(|row| NodeId(row.node_id));
+        0
     }
 
     fn rows(state: &State) -> impl Iterator<Item = Row> {

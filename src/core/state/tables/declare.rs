@@ -1,7 +1,8 @@
 //! The macro that declares the tables.
 //!
 //! A declaration is `TAG name: RowType`, followed by these clauses in this order. Only `marks` is
-//! required. The row type is a protobuf message, or implements [`Codec`](super::Codec).
+//! required. The row type is a protobuf message, or implements [`Codec`](super::Codec) and
+//! `Footprint`.
 //!
 //! - `key Type = |row| ..`: the primary key. A table without a key has at most one row.
 //! - `in Container` adds a field with the table's name to `State` (see [`super::container`]).
@@ -46,6 +47,7 @@ macro_rules! tables {
             $($(#[$field_doc])* pub(crate) $field: $field_type,)*
         }
 
+        const TAGS: &[u8] = &[$($tag),*];
         const TABLES: &[Table] = &[$(Table {
             tag: $tag,
             name: stringify!($name),
@@ -58,6 +60,7 @@ macro_rules! tables {
         $(
             impl Record for $row {
                 const TAG: u8 = $tag;
+                const POSITION: usize = position_of($tag);
                 type Key = first!($([$key])? [()]);
                 type Writes = first!($([$writes])? [Direct]);
 
@@ -118,16 +121,18 @@ macro_rules! storage {
     ($row:ty) => {};
     ($row:ty, $($field:ident).+ $(in $container:ident)? $(; $index:ident)?) => {
         impl Storage for $row {
-            fn set(state: &mut State, key: Self::Key, row: Option<Self>) {
+            fn set(state: &mut State, key: Self::Key, row: Option<Self>) -> u64 {
                 let new = row.map(From::from);
                 let container = &mut state.$($field).+;
-                first!(
+                let old = first!(
                     $([{
                         let old = Container::<Self>::set(container, key.to_owned(), Option::clone(&new));
                         state.$index(&key, container::row::<Self>(&old), container::row(&new));
+                        old
                     }])?
                     [Container::<Self>::set(container, key, new)]
                 );
+                row_bytes(container::row::<Self>(&old))
             }
 
             fn rows(state: &State) -> impl Iterator<Item = Row> {

@@ -10,6 +10,9 @@ use crate::SshLogin;
 
 /// Primary key of a table. Encoded keys must sort in the same order as the keys themselves.
 pub(crate) trait Key: Clone + Ord {
+    /// Estimated memory of a row's fixed fields, its key and its index entries.
+    const ENTRY_BYTES: u64 = 512;
+
     /// Returns the number of bytes that [`Self::write`] appends.
     fn size(&self) -> usize;
 
@@ -31,6 +34,9 @@ pub(crate) trait Key: Clone + Ord {
 }
 
 impl Key for () {
+    /// An empty single row and an absent one must count the same.
+    const ENTRY_BYTES: u64 = 0;
+
     fn size(&self) -> usize {
         0
     }

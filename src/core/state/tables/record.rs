@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use hydrascale_machine::Row;
+use hydrascale_proto::footprint::Footprint;
 use prost::Message;
 
 use super::Codec;
@@ -11,9 +12,11 @@ use crate::{Change, Entity, State};
 
 /// Row of a table, in memory. Only the table's declaration implements this trait.
 #[diagnostic::on_unimplemented(note = "declare a table for `{Self}` in tables.rs")]
-pub(crate) trait Record: Codec {
+pub(crate) trait Record: Codec + Footprint {
     /// First byte of the stored keys.
     const TAG: u8;
+    /// Position of the table among all tables.
+    const POSITION: usize;
     /// Primary key; `()` for a table with at most one row.
     type Key: Key;
     /// [`Direct`] or [`Rules`].
@@ -54,6 +57,11 @@ pub(crate) trait Record: Codec {
     }
 }
 
+/// Returns the [stored bytes](crate::stored) of a row; zero for none.
+pub(crate) fn row_bytes<R: Record>(row: Option<&R>) -> u64 {
+    row.map_or(0, |row| <R::Key as Key>::ENTRY_BYTES + row.heap_bytes())
+}
+
 /// Marks a table that handlers write with `put` and `delete`.
 pub(crate) enum Direct {}
 
@@ -65,8 +73,16 @@ pub(crate) enum Rules {}
     note = "declare a table for `{Self}` in tables.rs, with `in` or `at`"
 )]
 pub(crate) trait Storage: Record {
-    /// Inserts, replaces or removes a row, and updates the indexes and deadlines.
-    fn set(state: &mut State, key: Self::Key, row: Option<Self>);
+    /// Inserts, replaces or removes a row, and updates the indexes and deadlines. Returns the
+    /// [`row_bytes`] of the old row.
+    fn set(state: &mut State, key: Self::Key, row: Option<Self>) -> u64;
+
+    /// Like [`Self::set`], and counts the stored bytes. Writing and loading both use it.
+    fn store(state: &mut State, key: Self::Key, row: Option<Self>) {
+        let new = row_bytes(row.as_ref());
+        let old = Self::set(state, key, row);
+        state.stored.replace::<Self>(old, new);
+    }
 
     /// Returns the encoded rows in key order.
     fn rows(state: &State) -> impl Iterator<Item = Row>;
@@ -93,7 +109,7 @@ pub(crate) trait Loadable: Record {
 impl<R: Storage> Loadable for R {
     fn load(self, state: &mut State) -> Result<(), RowError> {
         self.check(state)?;
-        Self::set(state, self.key(), Some(self));
+        Self::store(state, self.key(), Some(self));
         Ok(())
     }
 
@@ -102,6 +118,6 @@ impl<R: Storage> Loadable for R {
     }
 
     fn unload(self, state: &mut State) {
-        Self::set(state, self.key(), None);
+        Self::store(state, self.key(), None);
     }
 }

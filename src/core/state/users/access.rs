@@ -107,7 +107,7 @@ impl State {
         self.next_access_change().filter(|at| *at <= now)?;
         let mut state = self.clone();
         for (_, user) in self.users.requesters().take_while(|(at, _)| *at <= now) {
-            User::set(&mut state, user.id, Some(user.at(now)));
+            User::store(&mut state, user.id, Some(user.at(now)));
         }
         Some(state)
     }
@@ -126,7 +126,7 @@ impl State {
                     ..request.clone()
                 }),
             );
-            User::set(&mut state, user.id, Some(user));
+            User::store(&mut state, user.id, Some(user));
         }
         state
     }

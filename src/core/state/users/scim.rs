@@ -12,7 +12,7 @@ use super::provider::provider_group;
 use crate::State;
 use crate::tables::index::OrdMultimap;
 use crate::tables::load_error::RowError;
-use crate::tables::{Record, Storage};
+use crate::tables::{Record, Storage, row_bytes};
 
 /// Directories by the name of their provider; none is empty.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -228,8 +228,10 @@ fn login_keys(login: &ScimLoginRow) -> impl Iterator<Item = ScimKey> {
 }
 
 impl Storage for ScimUserRow {
-    fn set(state: &mut State, (provider, id): Self::Key, row: Option<Self>) {
+    fn set(state: &mut State, (provider, id): Self::Key, row: Option<Self>) -> u64 {
+        let old = row_bytes::<Self>(state.scim.of(&provider).users.get(&id).map(Arc::as_ref));
         state.scim.edit(&provider, |directory| directory.set_user(id, row));
+        old
     }
 
     fn rows(state: &State) -> impl Iterator<Item = Row> {
@@ -239,8 +241,10 @@ impl Storage for ScimUserRow {
 }
 
 impl Storage for ScimGroupRow {
-    fn set(state: &mut State, (provider, id): Self::Key, row: Option<Self>) {
+    fn set(state: &mut State, (provider, id): Self::Key, row: Option<Self>) -> u64 {
+        let old = row_bytes(state.scim.of(&provider).group(id));
         state.scim.edit(&provider, |directory| directory.set_group(id, row));
+        old
     }
 
     fn rows(state: &State) -> impl Iterator<Item = Row> {
@@ -250,8 +254,10 @@ impl Storage for ScimGroupRow {
 }
 
 impl Storage for ScimLoginRow {
-    fn set(state: &mut State, (provider, id): Self::Key, row: Option<Self>) {
+    fn set(state: &mut State, (provider, id): Self::Key, row: Option<Self>) -> u64 {
+        let old = row_bytes(state.scim.of(&provider).login(&id));
         state.scim.edit(&provider, |directory| directory.set_login(&id, row));
+        old
     }
 
     fn rows(state: &State) -> impl Iterator<Item = Row> {
@@ -261,8 +267,12 @@ impl Storage for ScimLoginRow {
 }
 
 impl Storage for ScimMemberRow {
-    fn set(state: &mut State, (provider, (group, user)): Self::Key, row: Option<Self>) {
+    fn set(state: &mut State, (provider, (group, user)): Self::Key, row: Option<Self>) -> u64 {
+        let member = Self { provider: provider.clone(), group_id: group, user_id: user };
+        let old =
+            row_bytes(state.scim.of(&provider).members.contains(group, user).then_some(&member));
         state.scim.edit(&provider, |directory| directory.set_member(group, user, row.is_some()));
+        old
     }
 
     fn rows(state: &State) -> impl Iterator<Item = Row> {

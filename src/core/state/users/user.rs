@@ -12,7 +12,7 @@ use crate::State;
 use crate::deadline::Deadline;
 use crate::tables::codec::encode;
 use crate::tables::load_error::RowError;
-use crate::tables::{Codec, Record, Storage};
+use crate::tables::{Codec, Record, Storage, row_bytes};
 
 /// Person or service account that owns nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -113,11 +113,13 @@ impl Codec for User {
 }
 
 impl Storage for User {
-    fn set(state: &mut State, id: UserId, row: Option<Self>) {
+    fn set(state: &mut State, id: UserId, row: Option<Self>) -> u64 {
+        let old = row_bytes::<Self>(state.user(id).map(Arc::as_ref));
         let deadlines = &mut state.index.deadlines;
         deadlines.set(Deadline::Grace(id), row.as_ref().and_then(Self::must_log_in_by));
         deadlines.set(Deadline::Access(id), row.as_ref().and_then(Self::next_access_change));
         state.users.set(id, row.map(Arc::new));
+        old
     }
 
     fn rows(state: &State) -> impl Iterator<Item = Row> {

@@ -69,7 +69,7 @@ impl Txn<'_> {
     /// Stores the tailnet's row, which [`Self::finish`] encodes.
     pub(crate) fn put_tailnet(&mut self, tailnet: Tailnet) {
         Tailnet::mark(&mut self.change, &self.state, &(), Some(&tailnet));
-        Tailnet::set(&mut self.state.0, (), Some(tailnet));
+        Tailnet::store(&mut self.state.0, (), Some(tailnet));
     }
 
     /// Replaces the chain of Tailnet Lock with one that contains only its first update.
@@ -77,6 +77,7 @@ impl Txn<'_> {
         self.delete_lock_chain();
         self.record_lock_update(0, Some(chain.genesis().clone()));
         self.state.0.lock.chain = Some(Arc::new(chain));
+        self.state.0.count_lock_chain();
     }
 
     /// Makes an update the head of the chain, in place of any updates after its parent.
@@ -88,11 +89,13 @@ impl Txn<'_> {
             self.record_lock_update(replaced, None);
         }
         self.record_lock_update(position, Some(update));
+        self.state.0.count_lock_chain();
         Ok(())
     }
 
     pub(crate) fn delete_lock_chain(&mut self) {
         let chain = self.state.0.lock.chain.take();
+        self.state.0.count_lock_chain();
         for position in 0..chain.map_or(0, |chain| chain.updates().len() as u64) {
             self.record_lock_update(position, None);
         }
@@ -104,7 +107,7 @@ impl Txn<'_> {
         let is_stored = |value: &Bytes| !value.is_empty() || R::stores_empty_row(&self.state);
         let value = row.as_ref().map(R::to_bytes).filter(is_stored);
         self.push_write(R::stored_key(&key), value);
-        R::set(&mut self.state.0, key, row);
+        R::store(&mut self.state.0, key, row);
     }
 
     fn record_lock_update(&mut self, position: u64, update: Option<Update>) {
