@@ -190,7 +190,8 @@ fn decode(entry: &[u8]) -> Result<(TailnetId, pb::Command), DecodeError> {
     }
     let outer = pb::TailnetCommand::decode(entry)?;
     let id = TailnetId(outer.tailnet_id).max(TailnetId::FIRST);
-    Ok((id, pb::Command::decode(outer.command)?))
+    // Decoding a slice copies its fields. A stored field would otherwise keep the whole entry alive.
+    Ok((id, pb::Command::decode(&outer.command[..])?))
 }
 
 /// Reads and decodes rows on this thread, while another one builds the state and its indexes.
