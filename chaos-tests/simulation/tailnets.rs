@@ -31,12 +31,13 @@ const TAILNETS: usize = 4;
 /// Number of commands between the states on which routing is checked.
 const ROUTING_INTERVAL: usize = 50;
 /// Things that a series must have seen.
-pub(crate) const REQUIRED_COUNTS: [&str; 6] = [
+pub(crate) const REQUIRED_COUNTS: [&str; 7] = [
     "commands compared",
     "commands for the objects of another tailnet",
     "foreign node keys refused",
     "nodes of closed tailnets",
     "quotas reached",
+    "stored bytes refused",
     "tailnets removed",
 ];
 
@@ -110,6 +111,11 @@ impl Run {
         let closed = after.iter().filter(|other| other.is_closed()).map(|other| other.node_count());
         self.count("nodes of closed tailnets", closed.sum());
         self.count("quotas reached", has_refusal(&applied.outcome, "quota_exceeded").into());
+        let is_full = has_refusal(&applied.outcome, "stored_bytes_exceeded");
+        self.count("stored bytes refused", is_full.into());
+        if let Some(op) = command.op.as_ref().filter(|_| is_full) {
+            invariants::check_refusable(op)?;
+        }
         self.count(
             "tailnets removed",
             self.tailnets.iter().filter(|other| after.get(other.id()).is_none()).count(),

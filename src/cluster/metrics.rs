@@ -1,6 +1,7 @@
 //! Counters of the cluster handle.
 
 use hydrascale_net::metrics::{CounterBy, family_with};
+use hydrascale_state::is_storage_full;
 use prometheus_client::encoding::EncodeLabelValue;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -28,6 +29,8 @@ pub enum Limit {
     OauthTokens,
     /// The quota `changes_per_second` of an additional tailnet
     ChangesPerSecond,
+    /// The quota `stored_bytes` of an additional tailnet
+    StoredBytes,
     /// `REPORT_COST` of a node's path reports
     PathRate,
     /// `UNKNOWN_NODES_MAX` of path reports from other replicas
@@ -60,6 +63,9 @@ impl ClusterMetrics {
     /// Counts a command that was sent to the log.
     pub(super) fn command_ended(&self, command: &'static str, error: Option<&ProposeError>) {
         self.commands.get_or_create(&[("command", command), ("result", result_label(error))]).inc();
+        if matches!(error, Some(ProposeError::Refused(refusal)) if is_storage_full(refusal)) {
+            self.limit_hit(Limit::StoredBytes);
+        }
     }
 
     /// Counts a run of a job. The label is `name`, because Prometheus sets `job` itself.

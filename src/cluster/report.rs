@@ -9,6 +9,7 @@ pub(crate) mod join_settings;
 pub(crate) mod repairs;
 pub(crate) mod rights;
 mod shields;
+pub(crate) mod stored;
 
 use hydrascale_api_types::cluster::{AnnouncedStatus, ClusterReport, MemberReport};
 use hydrascale_policy::attribute_warning;
@@ -87,6 +88,8 @@ fn report(status: Status, tailnets: &Tailnets, mut findings: Vec<Finding>) -> Cl
     findings.extend(nested_domain(state));
     findings.extend(users_outside_scim(state));
     findings.extend(alarm_findings(state));
+    let full = tailnets.iter().filter_map(|tailnet| stored::storage_warning(tailnet));
+    findings.extend(full.take(NAME_WARNINGS_MAX));
     findings.extend(reserved_names(state));
     findings.extend(ineffective_attributes(state));
     findings.extend(nodes_without_relays(state));

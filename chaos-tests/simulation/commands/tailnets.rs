@@ -58,7 +58,10 @@ impl Draw<'_> {
     fn quotas(&self) -> Vec<v1::QuotaValue> {
         let value = |(quota, ..): (v1::Quota, _, _)| v1::QuotaValue {
             quota: quota.into(),
-            max: self.one_of([2, 5, 10_000]),
+            max: match quota == v1::Quota::StoredBytes {
+                true => self.one_of([1, 5_000, 40_000, 1 << 30]),
+                false => self.one_of([2, 5, 10_000]),
+            },
         };
         self.subset(10, QUOTAS).into_iter().map(value).collect()
     }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use hydrascale_machine::{Row, RowWrite};
 use hydrascale_proto::state::v1::Quota;
+use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::{Locator, QUOTAS, State, is_in_domain};
 use hydrascale_tailnets::{Applied, Tailnets};
 use hydrascale_types::TailnetId;
@@ -59,6 +60,37 @@ pub(super) fn check(
     })
 }
 
+/// Checks that an operation which was refused for lack of room does not take access away.
+pub(super) fn check_refusable(op: &Op) -> Result<(), String> {
+    if let Op::Audited(audited) = op {
+        let inner = audited.command.as_ref().and_then(|command| command.op.as_ref());
+        return inner.map_or(Ok(()), check_refusable);
+    }
+    let name = op.name();
+    let words = ["Delete", "Destroy", "Expir", "Logout", "Policy", "Reject", "Revoke", "Suspend"];
+    require!(!words.iter().any(|word| name.contains(word)), "quota: a full tailnet refuses {name}");
+    Ok(())
+}
+
+/// Checks that a tailnet that stays above its quota gets no more nodes, users or pre-auth keys.
+fn check_stored_bytes(old: &State, new: &State) -> Result<(), String> {
+    let is_full = |state: &State| {
+        state
+            .quota(Quota::StoredBytes)
+            .is_some_and(|max| state.usage(Quota::StoredBytes) > Some(max))
+    };
+    let counts =
+        |state: &State| [state.node_count(), state.users().count(), state.pre_auth_keys().count()];
+    let has_grown = counts(new) != counts(old)
+        && counts(new).into_iter().zip(counts(old)).all(|(after, before)| after >= before);
+    require!(
+        !(is_full(old) && is_full(new) && has_grown),
+        "quota: tailnet {} grows above stored_bytes",
+        new.id()
+    );
+    Ok(())
+}
+
 fn check_unique(all: &Tailnets) -> Result<(), String> {
     let mut keys = BTreeSet::new();
     let mut names = BTreeSet::new();
@@ -102,11 +134,12 @@ fn check_tailnet(old: Option<&State>, state: &State, all: &Tailnets) -> Result<(
             node.id
         );
     }
+    old.map_or(Ok(()), |old| check_stored_bytes(old, state))?;
     // A sign-in is not refused, so that an owner can delete keys.
     let sessions = |state: &State| state.api_keys().filter(|key| key.is_session).count();
     let has_signed_in = old.is_some_and(|old| sessions(state) > sessions(old));
     for (quota, name, _) in QUOTAS {
-        if has_signed_in && quota == Quota::Keys {
+        if (has_signed_in && quota == Quota::Keys) || quota == Quota::StoredBytes {
             continue;
         }
         let allowed =

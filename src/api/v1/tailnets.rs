@@ -9,7 +9,7 @@ use hydrascale_api_types::tailnets::{
     ReservedTailnetName, TailnetChange, TailnetJson, TailnetList,
 };
 use hydrascale_api_types::{Empty, NoBody, ROLES, role_name};
-use hydrascale_cluster::alarm_findings;
+use hydrascale_cluster::{alarm_findings, storage_warning};
 use hydrascale_net::tailnet_path::tailnet_url;
 use hydrascale_proto::state::v1::{
     self as pb, QuotaValue, ScimRole, TailnetEntry, TailnetProvider,
@@ -262,7 +262,8 @@ fn describe(call: &Call, state: &State) -> TailnetJson {
         (false, true) => "suspended",
         (false, false) => "active",
     };
-    let findings = Vec::from_iter(alarm_findings(state).filter(|_| !state.is_first()));
+    let mut findings = Vec::from_iter(alarm_findings(state).filter(|_| !state.is_first()));
+    findings.extend(storage_warning(state));
     TailnetJson {
         id: state.id().to_string(),
         name: name.to_owned(),

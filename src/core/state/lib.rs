@@ -94,6 +94,7 @@ pub use self::services::{
     SERVICE_PREFIX, SERVICES_MAX, Service, Services, is_advertised_port, is_served, is_service_name,
 };
 pub use self::settings::Settings;
+pub use self::stored::quota::is_storage_full;
 pub use self::tables::convert::MAX_ENDPOINTS;
 pub use self::tables::load::{DecodedRow, Loader};
 pub use self::tables::load_error::LoadError;

@@ -416,6 +416,12 @@ hydrascale_machine::reasons! {
     ssh_source_limit()
         "too many of your SSH logins wait for approval: have them decided, or try again later";
     ssh_tailnet_limit() "too many SSH logins wait for approval in this network: try again later";
+    stored_bytes_exceeded(command, table, added, usage, max)
+        "the tailnet's quota stored_bytes is {max}, and {command} would raise the usage to {usage} \
+         by adding {added} bytes to {table}: delete something, or ask the operator to raise the quota";
+    stored_share_exceeded(owner, usage, max)
+        "the nodes of {owner} would use {usage} bytes, but their share of the tailnet's quota \
+         stored_bytes is {max}: delete some of them, or ask the operator to raise the quota";
     stun_port_invalid(stun_port) "stun_port {stun_port} is not -1 to 65535";
     subscription_unknown(name) "unknown subscription {name}";
     successor_invalid(id) "user {id} cannot take over: choose another user, who is not suspended";

@@ -3,21 +3,29 @@
 //! The estimate of a row depends only on its contents. Writing and loading both count it in
 //! [`Storage::store`](crate::tables::Storage::store), so the totals are equal after a restart.
 
+mod owners;
+pub(crate) mod quota;
 mod rows;
 
+use hydrascale_proto::state::v1::AuditRow;
+use imbl::OrdMap;
+
+use self::owners::Owner;
 use crate::State;
-use crate::tables::{Record, TABLE_COUNT};
+use crate::tables::{Record, TABLE_COUNT, Table};
 
 /// Stored bytes of a tailnet.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct StoredBytes {
     /// Indexed by [`Record::POSITION`].
     by_table: [u64; TABLE_COUNT],
+    /// Bytes of each owner's nodes; empty in the first tailnet, which has no quota to share.
+    by_owner: OrdMap<Owner, u64>,
 }
 
 impl Default for StoredBytes {
     fn default() -> Self {
-        Self { by_table: [0; TABLE_COUNT] }
+        Self { by_table: [0; TABLE_COUNT], by_owner: OrdMap::new() }
     }
 }
 
@@ -32,6 +40,11 @@ impl StoredBytes {
         self.by_table[R::POSITION] = (self.of::<R>() + new).saturating_sub(old);
     }
 
+    /// Returns the bytes that count towards the quota. The audit log has a quota of its own.
+    pub(crate) fn usage(&self) -> u64 {
+        self.total() - self.of::<AuditRow>()
+    }
+
     fn total(&self) -> u64 {
         self.by_table.iter().sum()
     }
@@ -41,5 +54,12 @@ impl State {
     /// Returns the estimated memory of all rows and their indexes, including the audit log.
     pub fn stored_bytes(&self) -> u64 {
         self.stored.total()
+    }
+
+    /// Returns the name and the bytes of the table that uses most of the quota `stored_bytes`.
+    pub fn largest_table(&self) -> (&'static str, u64) {
+        let counted = (0..TABLE_COUNT).filter(|position| *position != AuditRow::POSITION);
+        let largest = counted.max_by_key(|position| self.stored.by_table[*position]).unwrap_or(0);
+        (Table::at(largest).name, self.stored.by_table[largest])
     }
 }

@@ -122,7 +122,8 @@ tables! {
     0xd2 services: Service, key String = |row| row.name.clone(),
         at services.rows, marks flag(services), index index_service, check validate_service;
     0xd3 service_reports: v1::ReportServices, key NodeId = |row| NodeId(row.node_id),
-        at services.reports, marks flag(services), check validate_service_report;
+        at services.reports, marks flag(services), index count_report_for_owner,
+        check validate_service_report;
     0xd4 service_regions: ServiceRegion, key NodeId = |row| row.node_id,
         at services.regions, marks nothing, check validate_service_region;
     0xd8 token_keys: v1::TokenKeysRow, in Optional, marks flag(keys);
@@ -213,6 +214,11 @@ pub(crate) struct Table {
 type Rows<'a> = Box<dyn Iterator<Item = Row> + Send + 'a>;
 
 impl Table {
+    /// Returns the table at a [`Record::POSITION`].
+    pub(crate) fn at(position: usize) -> &'static Self {
+        &TABLES[position]
+    }
+
     /// Returns the table of a stored key. Of two row types with one tag, the first has the bare tag.
     pub(crate) fn of(key: &[u8]) -> Option<&'static Self> {
         let (tag, rest) = key.split_first()?;

@@ -70,12 +70,14 @@ function ReservedNames() {
   );
 }
 
-const usage = (name: string) => ({
+const mebibytes = (bytes = 0) => `${grouped(Math.ceil(bytes / 2 ** 20))} MiB`;
+
+const usage = (name: string, format: (amount: number) => string = grouped) => ({
   key: (tailnet: Tailnet) => tailnet.usage[name],
   cell: (tailnet: Tailnet) => (
     <>
-      {grouped(tailnet.usage[name])}{' '}
-      {tailnet.quotas[name] && <span class="quiet">of {grouped(tailnet.quotas[name])}</span>}
+      {format(tailnet.usage[name])}{' '}
+      {tailnet.quotas[name] && <span class="quiet">of {format(tailnet.quotas[name])}</span>}
     </>
   ),
 });
@@ -112,6 +114,7 @@ function Found({ tailnets }: { tailnets: Tailnet[] }) {
     Nodes: usage('nodes'),
     Users: usage('users'),
     Keys: usage('keys'),
+    Stored: usage('stored_bytes', mebibytes),
   };
   return (
     <>

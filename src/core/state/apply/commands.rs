@@ -43,8 +43,8 @@ commands! {
 
     // Tailnets
     InitTailnet   => init_tailnet,   by(init_level), Cluster, Always, Unlimited,       Admin, Own;
-    CreateTailnet => create_tailnet, MIN, Cluster, Ready,  Write(Tailnets), Admin, Own;
-    UpdateTailnet => update_tailnet, MIN, Cluster, Ready,  Write(Tailnets), Admin, Own;
+    CreateTailnet => create_tailnet, by(create_tailnet_level), Cluster, Ready,  Write(Tailnets), Admin, Own;
+    UpdateTailnet => update_tailnet, by(update_tailnet_level), Cluster, Ready,  Write(Tailnets), Admin, Own;
     DeleteTailnet => delete_tailnet, MIN, Cluster, Ready,  Write(Tailnets), Admin, Own;
     ReleaseTailnetName => release_tailnet_name, LEVEL_0_2, Cluster, Ready, Write(Tailnets), Admin, Own;
 
@@ -223,6 +223,19 @@ const fn token_level(op: &v1::CreateOauthToken) -> u32 {
 
 const fn login_level(op: &v1::StartLogin) -> u32 {
     if op.is_new_node { LEVEL_0_2 } else { MIN }
+}
+
+fn create_tailnet_level(op: &v1::CreateTailnet) -> u32 {
+    quotas_level(&op.quotas)
+}
+
+fn update_tailnet_level(op: &v1::UpdateTailnet) -> u32 {
+    quotas_level(&op.quotas)
+}
+
+/// Version 0.1.0 would read an unknown quota as `nodes`.
+fn quotas_level(values: &[v1::QuotaValue]) -> u32 {
+    if values.iter().any(|value| value.quota() == v1::Quota::StoredBytes) { LEVEL_0_2 } else { MIN }
 }
 
 fn alarm_level(op: &v1::SetAlarm) -> u32 {

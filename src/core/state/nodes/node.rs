@@ -214,6 +214,7 @@ impl Codec for Node {
 impl State {
     pub(crate) fn index_node(&mut self, id: &NodeId, old: Option<&Node>, new: Option<&Node>) {
         self.index.move_node(*id, old, new);
+        self.count_node_for_owner(*id, old, new);
         self.refresh_node_deadlines(*id);
     }
 

@@ -56,7 +56,9 @@ impl Txn<'_> {
     fn delete_old_policies(&mut self) {
         let quota =
             self.state.quota(Quota::PolicyBytes).and_then(|bytes| usize::try_from(bytes).ok());
-        let bytes_max = quota.map_or(usize::MAX, |bytes| bytes.saturating_mul(FULL_VERSIONS_KEPT));
+        let share = usize::try_from(self.table_share()).unwrap_or(usize::MAX);
+        let bytes_max =
+            quota.map_or(share, |bytes| bytes.saturating_mul(FULL_VERSIONS_KEPT).min(share));
         let mut bytes = 0_usize;
         let mut kept = 0_usize;
         let mut old = Vec::new();

@@ -1,7 +1,7 @@
 //! Rules that keep each tailnet to its share of the cluster. Every operation passes them.
 
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{Refusal, RefusalCode};
+use hydrascale_proto::state::v1::{Quota, Refusal, RefusalCode};
 
 use crate::apply::commands::{Phase, Place};
 use crate::apply::result::{OpResult, forbidden, refuse};
@@ -19,6 +19,7 @@ impl Txn<'_> {
             return self.dispatch(op);
         }
         let before = QUOTAS.map(|(quota, ..)| self.state.usage(quota));
+        let baseline = self.storage_baseline();
         self.has_foreign_key = false;
         let done = self.dispatch(op)?;
         // With this code, a client creates another key and tries again.
@@ -35,11 +36,14 @@ impl Txn<'_> {
             return Ok(done);
         }
         for ((quota, name, _), before) in QUOTAS.into_iter().zip(before) {
-            let usage = self.state.usage(quota);
+            let usage = self.state.usage(quota).filter(|_| quota != Quota::StoredBytes);
             if let Some(max) = self.state.quota(quota).filter(|max| usage > before.max(Some(*max)))
             {
                 return Err(refuse(RefusalCode::Precondition, reason::quota_exceeded(name, max)));
             }
+        }
+        if let Some(baseline) = baseline {
+            self.check_stored_bytes(inner(op), &baseline)?;
         }
         Ok(done)
     }

@@ -5,7 +5,7 @@ use hydrascale_proto::state::v1::{Quota, TailnetEntry};
 use crate::State;
 
 /// Each quota with its name and its default.
-pub const QUOTAS: [(Quota, &str, u64); 7] = [
+pub const QUOTAS: [(Quota, &str, u64); 8] = [
     (Quota::Nodes, "nodes", 10_000),
     (Quota::Users, "users", 10_000),
     (Quota::Keys, "keys", 10_000),
@@ -13,6 +13,7 @@ pub const QUOTAS: [(Quota, &str, u64); 7] = [
     (Quota::AuditBytes, "audit_bytes", 4 << 20),
     (Quota::ChangesPerSecond, "changes_per_second", 100),
     (Quota::RelayedBytesPerSecond, "relayed_bytes_per_second", 12_500_000),
+    (Quota::StoredBytes, "stored_bytes", 256 << 20),
 ];
 
 /// Number of users and groups of SCIM that count as one user. SCIM also keeps deleted users.
@@ -26,7 +27,19 @@ pub const fn quota_name(quota: Quota) -> &'static str {
 /// Returns the value of a quota of a tailnet.
 pub fn quota_of(entry: &TailnetEntry, quota: Quota) -> u64 {
     let set = entry.quotas.iter().find(|limit| limit.quota() == quota);
-    set.map_or(QUOTAS[quota as usize].2, |limit| limit.max)
+    set.map_or_else(|| default_quota(entry, quota), |limit| limit.max)
+}
+
+/// The default of `stored_bytes` grows in proportion to the highest quota of objects, so that
+/// raising `nodes` is enough to make room for more nodes.
+fn default_quota(entry: &TailnetEntry, quota: Quota) -> u64 {
+    let base = QUOTAS[quota as usize].2;
+    if quota != Quota::StoredBytes {
+        return base;
+    }
+    let scaled =
+        |objects: Quota| base.saturating_mul(quota_of(entry, objects)) / QUOTAS[objects as usize].2;
+    [Quota::Nodes, Quota::Users, Quota::Keys].into_iter().map(scaled).fold(base, u64::max)
 }
 
 impl State {
@@ -51,6 +64,7 @@ impl State {
                 self.pre_auth_keys.len() + self.api_keys.len() + self.oauth_clients.len()
             }
             Quota::PolicyBytes => self.policy().map_or(0, |policy| policy.text.len()),
+            Quota::StoredBytes => return Some(self.stored.usage()),
             Quota::AuditBytes | Quota::ChangesPerSecond | Quota::RelayedBytesPerSecond => {
                 return None;
             }

@@ -14,6 +14,8 @@ use crate::{Entity, reason};
 const WEBHOOKS_MAX: usize = 16;
 /// Maximum length of a queue: two events for each of 10,000 nodes, in about 5 MB.
 pub(crate) const QUEUED_EVENTS_MAX: usize = 20_000;
+/// Maximum number of events that one new event evicts: the largest equals four of the smallest.
+const EVICTED_EVENTS_MAX: usize = 4;
 
 impl Txn<'_> {
     pub(crate) fn create_webhook(&mut self, op: &CreateWebhook) -> OpResult {
@@ -89,6 +91,7 @@ impl Txn<'_> {
         }
         self.update_counters(|counters| counters.last_event_number += 1);
         for &webhook_id in webhook_ids {
+            self.evict_events();
             if self.state.webhooks.queue_len(webhook_id) >= QUEUED_EVENTS_MAX {
                 self.drop_events(webhook_id, 1);
             }
@@ -99,6 +102,17 @@ impl Txn<'_> {
                 ..event.clone()
             };
             self.put(event);
+        }
+    }
+
+    /// Shortens the longest queue while all queues together exceed their share of the stored bytes.
+    fn evict_events(&mut self) {
+        if !self.exceeds_share::<EventRow>() {
+            return;
+        }
+        let lengths = self.state.webhooks.queues.iter().map(|(id, queue)| (queue.len(), *id));
+        if let Some((length, id)) = lengths.max() {
+            self.drop_events(id, length.min(EVICTED_EVENTS_MAX));
         }
     }
 

@@ -226,6 +226,9 @@ codes! {
         "check their clients and networks (`debug ping NODE`)";
     /// An approved route contains the address of a node or a service.
     RouteConflict = "route_conflict", Warning, "withdraw the route, or change that address";
+    /// A tailnet uses more than 90% of its quota `stored_bytes`.
+    StoredBytesHigh = "stored_bytes_high", Warning,
+        "delete what the tailnet does not need, or raise the quota with `tailnets set`";
     /// Nodes or credentials have a tag that the policy no longer defines.
     TagRetired = "tag_retired", Warning, "delete them, change their tags, or define the tag again";
 

@@ -74,7 +74,12 @@ impl Txn<'_> {
         let keys = self.state.api_keys();
         let own = keys.filter(|key| key.is_session && key.user_id == Some(UserId(user_id)));
         let own = Vec::from_iter(own.map(|key| key.id));
-        for id in own.into_iter().rev().skip(SESSIONS_MAX - 1) {
+        // No quota refuses a sign-in, so at the hard limit it replaces an older one.
+        let kept = match self.exceeds_hard_limit() {
+            true => own.len().clamp(2, SESSIONS_MAX) - 1,
+            false => SESSIONS_MAX - 1,
+        };
+        for id in own.into_iter().rev().skip(kept) {
             self.delete::<ApiKey>(id);
         }
         let expires_at = now.saturating_add(Duration::from_millis(op.lifetime_ms));

@@ -1,6 +1,8 @@
 //! Interactive logins: started by a client, approved or rejected by a user on any replica, and
 //! visible on all. Also the logout of a node.
 
+use std::cmp::Reverse;
+
 use hydrascale_proto::state::v1::{
     ApproveLogin, LogoutNode, Refusal, RefusalCode, RejectLogin, StartLogin,
 };
@@ -63,6 +65,16 @@ impl Txn<'_> {
     }
 
     fn make_room_for(&mut self, login: &PendingLogin) {
+        if self.exceeds_share::<PendingLogin>() {
+            self.work.add(self.state.pending_logins.len());
+            let largest = self
+                .state
+                .pending_logins()
+                .min_by_key(|other| (Reverse(other.hostinfo_json.len()), other.created_at));
+            if let Some(auth_id) = largest.map(|other| other.auth_id.clone()) {
+                self.delete::<PendingLogin>(auth_id);
+            }
+        }
         let machine = || self.state.index.logins_by_machine.get(login.machine_key);
         let crowded = machine().count() >= MAX_LOGINS_PER_MACHINE;
         let oldest = if crowded {

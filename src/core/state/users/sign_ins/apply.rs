@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hydrascale_proto::footprint::Footprint;
 use hydrascale_proto::state::v1::finish_sign_in::Decision;
 use hydrascale_proto::state::v1::refresh_user::Answer;
 use hydrascale_proto::state::v1::{
@@ -30,6 +31,9 @@ impl Txn<'_> {
         if self.state.sign_in(&op.id).is_some() {
             return Err(used());
         }
+        if self.exceeds_share::<SignInRow>() {
+            self.evict_largest_sign_in();
+        }
         self.make_room_for_sign_in();
         let mut refresh_token = op.refresh_token.clone();
         let user = self.state.user_by_provider_id(&op.provider_id);
@@ -52,6 +56,22 @@ impl Txn<'_> {
             expires_at_ms: self.now().saturating_add(SIGN_IN_LIFE).unix_ms(),
         });
         Ok(done(0))
+    }
+
+    /// Deletes the largest sign-in of the account whose sign-ins use the most bytes.
+    fn evict_largest_sign_in(&mut self) {
+        self.work.add(2 * self.state.sign_ins.len());
+        let mut bytes: BTreeMap<&str, u64> = BTreeMap::new();
+        for row in self.state.sign_ins() {
+            *bytes.entry(&row.provider_id).or_default() += row.heap_bytes();
+        }
+        let largest = self
+            .state
+            .sign_ins()
+            .max_by_key(|row| (bytes.get(row.provider_id.as_str()), row.heap_bytes()));
+        if let Some(id) = largest.map(|row| row.id.clone()) {
+            self.delete::<SignInRow>(id);
+        }
     }
 
     /// Deletes a used sign-in, or else the oldest of the account that has the most.

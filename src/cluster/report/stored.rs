@@ -1,0 +1,43 @@
+//! Warnings about tailnets that store too much.
+
+use hydrascale_proto::state::v1::Quota;
+use hydrascale_state::State;
+use hydrascale_types::{Finding, FindingCode};
+
+/// Returns a warning if an additional tailnet is near or above its quota `stored_bytes`.
+pub fn storage_warning(state: &State) -> Option<Finding> {
+    let quota = state.quota(Quota::StoredBytes)?;
+    let usage = state.usage(Quota::StoredBytes).filter(|usage| *usage > quota / 10 * 9)?;
+    let subject = format!("tailnet {}", state.entry()?.name);
+    let (table, bytes) = state.largest_table();
+    let problem = format!(
+        "{subject} stores {usage} bytes, {bytes} of them in {table}, and its quota stored_bytes \
+         is {quota}"
+    );
+    Some(Finding::new(FindingCode::StoredBytesHigh, subject, problem))
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_proto::state::v1::{QuotaValue, UpdateTailnet};
+
+    use super::*;
+    use crate::Limit;
+    use crate::testing::{Start as _, Tailnet, op};
+
+    #[tokio::test]
+    async fn a_full_tailnet_has_a_warning_and_its_refusals_are_counted() {
+        let (first, _control) = Tailnet::builder().start().await;
+        first.finalize_upgrade().await.unwrap();
+        let acme = first.create_tailnet("acme").await;
+        acme.ok(op::create_user("ann")).await;
+        assert_eq!(storage_warning(&acme.state()), None);
+
+        let quotas = vec![QuotaValue { quota: Quota::StoredBytes.into(), max: 100 }];
+        first.ok(UpdateTailnet { id: acme.state().id().0, quotas, ..Default::default() }).await;
+        let problem = storage_warning(&acme.state()).unwrap().problem;
+        assert!(problem.ends_with("in users, and its quota stored_bytes is 100"), "{problem}");
+        assert!(acme.propose(op::create_user("bob")).await.is_err());
+        assert_eq!(first.metrics().limit_hits(Limit::StoredBytes), 1);
+    }
+}

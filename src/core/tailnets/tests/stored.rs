@@ -1,0 +1,155 @@
+//! Tests of the quota `stored_bytes`.
+
+use hydrascale_machine::LEVEL_0_2;
+use hydrascale_proto::state::v1::{self, Command, Quota, QuotaValue};
+use hydrascale_state::testing::{login, op};
+use hydrascale_state::{State, required_level};
+
+use super::{ACME, Cluster, with_node};
+
+/// ID of the first user and of the first node of `acme`.
+const FIRST_ID: u64 = 3_000_000_001;
+
+#[test]
+fn large_keys_cannot_fill_the_memory_within_the_quota_of_keys() {
+    let mut cluster = with_quota(100_000);
+    for number in 0..2 {
+        cluster.ok(ACME, large_key(number));
+    }
+    let before = acme(&cluster).clone();
+    let refusal = cluster.refusal(ACME, large_key(2));
+    assert!(refusal.contains("stored_bytes is 100000, and CreateApiKey would raise"), "{refusal}");
+    assert!(refusal.contains("by adding 38684 bytes to api_keys"), "{refusal}");
+    assert!(*acme(&cluster) == before);
+    cluster.ok(ACME, v1::DeleteApiKey { key_id: 1 });
+    cluster.ok(ACME, large_key(2));
+}
+
+#[test]
+fn many_empty_strings_cost_more_than_their_encoding() {
+    let mut cluster = with_quota(1 << 30);
+    let json = format!(r#"{{"sshHostKeys":{:?}}}"#, vec![""; 10_000]);
+    cluster.ok(ACME, op::report_hostinfo(FIRST_ID, &json));
+    assert!(acme(&cluster).stored_bytes() > 10_000 * size_of::<String>() as u64);
+}
+
+#[test]
+fn a_tailnet_above_the_hard_limit_serves_its_nodes_and_can_be_cleaned_up() {
+    let mut cluster = with_quota(1 << 30);
+    for number in 0..30 {
+        cluster.ok(ACME, large_key(number));
+    }
+    cluster.ok(ACME, op::set_routes(FIRST_ID, &["10.0.0.0/24", "10.0.1.0/24"]));
+    cluster.set_quota(Quota::StoredBytes, 1).unwrap();
+    assert!(cluster.log_in(51).unwrap_err().contains("stored_bytes"));
+    assert!(
+        cluster
+            .refusal(ACME, op::report_hostinfo(FIRST_ID, &hostinfo(8000)))
+            .contains("stored_bytes")
+    );
+    cluster.sign_in().unwrap();
+    let auth_id = format!("hskey-authreq-{:024x}", 1);
+    for command in [
+        op::report_hostinfo(FIRST_ID, &hostinfo(4000)),
+        login(&auth_id, 50, 200).into(),
+        v1::ApproveLogin { auth_id, user_id: FIRST_ID, ..Default::default() }.into(),
+        op::set_policy(r#"{"grants": []}"#),
+        op::set_routes(FIRST_ID, &["10.0.0.0/24"]),
+        op::suspend(FIRST_ID, true),
+        op::set_tags(FIRST_ID, &["tag:quarantine"]),
+        op::set_expiry(FIRST_ID, Some(0)),
+        v1::ExpireApiKey { key_id: 1 }.into(),
+        op::delete_node(FIRST_ID),
+    ] {
+        cluster.ok(ACME, command);
+    }
+}
+
+#[test]
+fn an_existing_node_can_grow_a_little_above_the_quota() {
+    let mut cluster = with_quota(1);
+    cluster.ok(ACME, op::report_hostinfo(FIRST_ID, &hostinfo(8000)));
+    cluster.refusal(ACME, op::report_hostinfo(FIRST_ID, &hostinfo(60_000)));
+}
+
+#[test]
+fn one_member_cannot_use_up_the_quota() {
+    let mut cluster = with_quota(100_000);
+    let refusal = (51..70).find_map(|device| cluster.log_in(device).err()).unwrap();
+    assert!(refusal.contains("the nodes of user:3000000001 would use 52224 bytes"), "{refusal}");
+    cluster.refusal(ACME, op::report_hostinfo(FIRST_ID, &hostinfo(8000)));
+
+    let user_id = cluster.ok(ACME, op::create_user("bob"));
+    let auth_id = format!("hskey-authreq-{:024x}", 1);
+    cluster.ok(ACME, login(&auth_id, 80, 180));
+    cluster.ok(ACME, v1::ApproveLogin { auth_id, user_id, ..Default::default() });
+}
+
+#[test]
+fn large_logins_of_strangers_evict_each_other() {
+    let mut cluster = with_quota(1 << 20);
+    let start = |device: u8| login(&format!("hskey-authreq-{device:024x}"), device, device + 100);
+    cluster.ok(ACME, start(60));
+    let large = |device| v1::StartLogin { hostinfo_json: hostinfo(60_000).into(), ..start(device) };
+    cluster.ok(ACME, batch((61..80).map(large)));
+    assert!((100_000..150_000).contains(&acme(&cluster).stored_bytes()));
+    assert!(acme(&cluster).pending_login(&start(60).auth_id).is_some());
+}
+
+#[test]
+fn events_sign_ins_and_old_policies_stay_within_their_shares() {
+    let mut cluster = with_quota(1 << 20);
+    let id = cluster.ok(ACME, v1::CreateWebhook::default());
+    for number in 0..20 {
+        cluster.ok(ACME, batch((0..50).map(|_| v1::TestWebhook { id })));
+        let text = hostinfo(30_000 + number);
+        cluster.ok(ACME, op::set_policy(&text));
+        let details = text.into();
+        cluster.ok(ACME, v1::StartSignIn { id: number.to_string(), details, ..Default::default() });
+    }
+    assert!(acme(&cluster).webhooks().dropped_events() > 800);
+    assert!(acme(&cluster).stored_bytes() < 250_000);
+}
+
+#[test]
+fn the_default_follows_the_quota_of_nodes() {
+    let mut cluster = Cluster::new();
+    for (nodes, mebibytes) in [(5, 256), (100_000, 2560)] {
+        cluster.set_quota(Quota::Nodes, nodes).unwrap();
+        assert_eq!(acme(&cluster).quota(Quota::StoredBytes), Some(mebibytes << 20));
+    }
+}
+
+#[test]
+fn the_quota_needs_the_new_feature_level() {
+    let quotas = vec![QuotaValue { quota: Quota::StoredBytes.into(), max: 1 }];
+    let update = v1::UpdateTailnet { quotas, ..Default::default() };
+    assert_eq!(required_level(&update.into()), LEVEL_0_2);
+    let mut cluster = with_quota(1);
+    cluster.level = LEVEL_0_2 - 1;
+    cluster.ok(ACME, large_key(1));
+}
+
+fn with_quota(bytes: u64) -> Cluster {
+    let mut cluster = with_node();
+    cluster.level = LEVEL_0_2;
+    cluster.set_quota(Quota::StoredBytes, bytes).unwrap();
+    cluster
+}
+
+fn acme(cluster: &Cluster) -> &State {
+    cluster.tailnets.get(ACME).unwrap()
+}
+
+fn large_key(number: u64) -> v1::CreateApiKey {
+    let scopes = (0..128).map(|tag| format!("tag:{tag:0246}")).collect();
+    v1::CreateApiKey { scopes, ..op::api_key(number, None, &[]) }
+}
+
+fn hostinfo(padding: usize) -> String {
+    format!(r#"{{"Padding":"{}"}}"#, "x".repeat(padding))
+}
+
+fn batch(ops: impl Iterator<Item = impl Into<v1::command::Op>>) -> v1::Batch {
+    v1::Batch { commands: ops.map(|inner| Command { op: Some(inner.into()) }).collect() }
+}
