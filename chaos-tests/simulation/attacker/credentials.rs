@@ -74,7 +74,9 @@ impl Oracle {
         for token in change.after.oauth_tokens() {
             if change.before.oauth_token(&token.prefix).is_none() {
                 self.check_scopes(&expand(&token.scopes))?;
-                self.check_tags(&token.tags)?;
+                let client = change.after.oauth_client(&token.client_id).into_iter();
+                let tags = client.flat_map(|client| hydrascale_state::token_tags(token, client));
+                self.check_tags(&Vec::from_iter(tags.cloned()))?;
             }
         }
         self.check_objects(change)

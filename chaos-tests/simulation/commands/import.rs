@@ -215,7 +215,6 @@ impl Draw<'_> {
         let client = self.oauth_client()?;
         let (prefix, imported_hash) = self.imported_secret(SecretKind::OauthToken);
         Ok(Change::OauthToken(v1::OauthTokenRow {
-            tailnet_id: 0,
             prefix,
             secret_hash: bytes(&UNVERIFIED),
             imported_hash,
@@ -223,6 +222,7 @@ impl Draw<'_> {
             scopes: client.scopes.clone(),
             tags: client.tags.clone(),
             expires_at_ms: self.now.unix_ms().saturating_add_unsigned(30 * MINUTE_MS),
+            ..Default::default()
         }))
     }
 }

@@ -58,6 +58,7 @@ pub use self::credentials::creators::Leftover;
 pub use self::credentials::entity::{Approval, Entity, InvalidEntity};
 pub use self::credentials::lifetimes::{LifetimeLimit, MaxLifetimes, lifetime_text};
 pub use self::credentials::oauth::OAUTH_TOKEN_LIFETIME;
+pub use self::credentials::oauth::tags::token_tags;
 pub use self::credentials::pre_auth_keys::PreAuthKey;
 pub use self::credentials::trust::{admits_strangers, claim_path};
 pub use self::dns::aliases::{ALIAS, AliasTarget};

@@ -148,7 +148,6 @@ impl Planner<'_> {
             return Ok(());
         }
         let row = OauthTokenRow {
-            tailnet_id: 0,
             prefix: token.prefix.clone(),
             secret_hash: UNVERIFIED.to_vec().into(),
             imported_hash: token.hash.clone(),
@@ -156,6 +155,7 @@ impl Planner<'_> {
             scopes: token.scopes.clone(),
             tags: token.tags.iter().cloned().collect(),
             expires_at_ms: token.expires_at.unix_ms(),
+            ..Default::default()
         };
         self.push(Some(Change::OauthToken(row)), None, "")
     }

@@ -2,6 +2,7 @@
 //! instead of a secret.
 
 pub(crate) mod apply;
+pub(crate) mod tags;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -211,9 +211,11 @@ impl Txn<'_> {
         if client.trust.is_some() || old.is_some_and(|old| old.trust.is_some()) {
             return Err(invalid(reason::oauth_client_kind_fixed(&client.id)));
         }
-        let entity = Entity::Client(client.id.clone());
+        let old_tags = old.map(|old| old.tags.clone()).unwrap_or_default();
+        let id = client.id.clone();
         self.put(client);
-        self.adopt(&entity);
+        self.move_token_tags(&id, &old_tags);
+        self.adopt(&Entity::Client(id));
         Ok(done(0))
     }
 

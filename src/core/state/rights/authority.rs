@@ -12,7 +12,7 @@ use hydrascale_types::UserId;
 use crate::apply::precondition::Digest;
 use crate::reason::{self, Reason};
 use crate::rights::{Area, Rights};
-use crate::{ApiKey, Entity, State, User, UserRole};
+use crate::{ApiKey, Entity, State, User, UserRole, token_tags};
 
 /// Scopes, tags, users and role of a caller, a credential or a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -163,8 +163,9 @@ impl Authority {
     fn of_token(token: &OauthTokenRow, client: &OauthClientRow) -> Self {
         let of_client = Self::of_client(client);
         let rights = Rights::of_scopes(&token.scopes).within(of_client.rights);
-        let tags = token.tags.iter().filter(|tag| of_client.has_tag(tag));
-        let is_limited = !(client.tags.is_empty() && token.tags.is_empty());
+        let tags = token_tags(token, client).filter(|tag| of_client.has_tag(tag));
+        let is_limited =
+            !(client.tags.is_empty() && token.tags.is_empty() && token.client_tags.is_empty());
         Self::of_tags(rights, tags, is_limited)
     }
 

@@ -57,7 +57,6 @@ async fn oauth_clients_and_their_tokens_stay_valid() {
         ..Default::default()
     };
     let token = OauthTokenRow {
-        tailnet_id: 0,
         prefix: "ba9876543210".into(),
         secret_hash: UNVERIFIED.to_vec().into(),
         imported_hash: client.imported_hash.clone(),
@@ -65,6 +64,7 @@ async fn oauth_clients_and_their_tokens_stay_valid() {
         scopes: client.scopes.clone(),
         tags: Vec::new(),
         expires_at_ms: oauth.tailnet.control.now().unix_ms() + 1000,
+        ..Default::default()
     };
     for change in [Change::OauthClient(client), Change::OauthToken(token)] {
         oauth.tailnet.cluster.import_row(change).await;

@@ -80,6 +80,7 @@ impl Txn<'_> {
             updated_at_ms: Some(self.now().unix_ms()),
             ..client
         });
+        self.move_token_tags(&op.id, &client.tags);
         let versions = old.zip(Authority::of_entity(&self.state, &entity));
         if versions.is_some_and(|(old, new)| old.lack(&new, &self.state).is_some()) {
             self.record_contribution(&entity);
@@ -121,7 +122,7 @@ impl Txn<'_> {
             return Err(prefix_taken(&op.prefix));
         }
         self.trim_oauth_tokens(&op.client_id, TOKENS_PER_CLIENT_MAX - 1);
-        self.put(OauthTokenRow {
+        self.put_new_token(OauthTokenRow {
             prefix: op.prefix.clone(),
             secret_hash: secret_hash.to_vec().into(),
             imported_hash: String::new(),
@@ -130,6 +131,7 @@ impl Txn<'_> {
             tags: names::checked_tags(&op.tags)?,
             expires_at_ms: self.now().saturating_add(OAUTH_TOKEN_LIFETIME).unix_ms(),
             tailnet_id: op.tailnet_id,
+            client_tags: Bytes::new(),
         });
         Ok(done(0))
     }
