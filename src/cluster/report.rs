@@ -90,6 +90,7 @@ fn report(status: Status, tailnets: &Tailnets, mut findings: Vec<Finding>) -> Cl
     findings.extend(alarm_findings(state));
     let full = tailnets.iter().filter_map(|tailnet| stored::storage_warning(tailnet));
     findings.extend(full.take(NAME_WARNINGS_MAX));
+    findings.extend(stored::key_scopes_warning(state));
     findings.extend(reserved_names(state));
     findings.extend(ineffective_attributes(state));
     findings.extend(nodes_without_relays(state));

@@ -1,7 +1,7 @@
 //! Warnings about tailnets that store too much.
 
 use hydrascale_proto::state::v1::Quota;
-use hydrascale_state::State;
+use hydrascale_state::{KEY_SCOPES_MAX, State};
 use hydrascale_types::{Finding, FindingCode};
 
 /// Returns a warning if an additional tailnet is near or above its quota `stored_bytes`.
@@ -17,9 +17,19 @@ pub fn storage_warning(state: &State) -> Option<Finding> {
     Some(Finding::new(FindingCode::StoredBytesHigh, subject, problem))
 }
 
+/// Returns a warning about the first API key that has more scopes than a new key can have.
+pub fn key_scopes_warning(state: &State) -> Option<Finding> {
+    let key = state.api_keys().find(|key| key.scopes.len() > KEY_SCOPES_MAX)?;
+    let subject = format!("API key {}", key.prefix);
+    let problem =
+        format!("{subject} has {} scopes, but the limit is {KEY_SCOPES_MAX}", key.scopes.len());
+    Some(Finding::new(FindingCode::KeyScopesExceeded, subject, problem))
+}
+
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::{QuotaValue, UpdateTailnet};
+    use hydrascale_proto::state::v1::{Command, QuotaValue, UpdateTailnet};
+    use hydrascale_state::ApplyContext;
 
     use super::*;
     use crate::Limit;
@@ -39,5 +49,15 @@ mod tests {
         assert!(problem.ends_with("in users, and its quota stored_bytes is 100"), "{problem}");
         assert!(acme.propose(op::create_user("bob")).await.is_err());
         assert_eq!(first.metrics().limit_hits(Limit::StoredBytes), 1);
+    }
+
+    #[test]
+    fn a_key_with_many_scopes_from_an_earlier_level_is_named() {
+        let mut net = Tailnet::new();
+        let ctx = ApplyContext { index: 9, now: net.now, level: 4 };
+        let command = Command { op: Some(op::api_key(1, None, &["tag:a"; 300]).into()) };
+        net.state.apply(&ctx, &command).unwrap();
+        let problem = key_scopes_warning(&net.state).unwrap().problem;
+        assert_eq!(problem, "API key 000000000001 has 300 scopes, but the limit is 256");
     }
 }

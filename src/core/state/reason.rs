@@ -498,6 +498,8 @@ hydrascale_machine::reasons! {
     too_many_endpoints(length, max)
         "{length} endpoints are more than the {max} that a node may have";
     too_many_funnel_names(max) "at most {max} names with Funnel can be published";
+    too_many_key_scopes(count, max)
+        "the API key has {count} scopes, but the limit is {max}: name one tag that owns the others";
     too_many_links(max) "a command can link at most {max} users";
     too_many_oauth_clients(max)
         "there are {max} OAuth clients and federated identities already: delete one first";

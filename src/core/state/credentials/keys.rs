@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{
     CreateApiKey, CreatePreAuthKey, DeleteApiKey, DeletePreAuthKey, ExpireApiKey, ExpirePreAuthKey,
     Interface, RecordApiKeyUses, RedeemSignInLink, Refusal, RefusalCode,
@@ -19,6 +20,8 @@ use crate::{ApiKey, Authority, Entity, LifetimeLimit, PreAuthKey, names, reason,
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(60);
 /// Maximum lifetime of a sign-in link, which stays in messages and in the history of browsers.
 const LINK_LIFETIME_MAX: Duration = Duration::from_hours(24);
+/// Maximum number of scopes of an API key, including the users and tags to which it is limited.
+pub const KEY_SCOPES_MAX: usize = 256;
 
 impl Txn<'_> {
     pub(crate) fn create_pre_auth_key(&mut self, op: &CreatePreAuthKey) -> OpResult {
@@ -117,6 +120,9 @@ impl Txn<'_> {
     }
 
     pub(crate) fn create_api_key(&mut self, op: &CreateApiKey) -> OpResult {
+        if self.ctx.level >= LEVEL_0_2 && op.scopes.len() > KEY_SCOPES_MAX {
+            return Err(invalid(reason::too_many_key_scopes(op.scopes.len(), KEY_SCOPES_MAX)));
+        }
         let expires_at = timestamp(op.expires_at_ms).map(|at| at.saturating_sub(CLOCK_TOLERANCE));
         self.check_lifetime(SecretKind::ApiKey, expires_at)?;
         if op.is_link {
@@ -279,7 +285,7 @@ pub(crate) fn prefix_taken(prefix: &str) -> Refusal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Tailnet, refusal};
+    use crate::testing::{Tailnet, op, refusal};
 
     fn command() -> CreatePreAuthKey {
         CreatePreAuthKey {
@@ -370,5 +376,14 @@ mod tests {
         assert!(net.state.api_key(1).unwrap().is_expired(net.now));
         net.ok(DeleteApiKey { key_id: 1 });
         assert_eq!(refusal(&net.apply(ExpireApiKey { key_id: 1 })).0, RefusalCode::NotFound);
+    }
+
+    #[test]
+    fn a_key_with_thousands_of_scopes_is_refused() {
+        let mut net = Tailnet::new();
+        let key = |count| op::api_key(1, None, &vec!["tag:a"; count]);
+        let (_, message) = refusal(&net.apply(key(21_000)));
+        assert!(message.contains("has 21000 scopes, but the limit is 256"), "{message}");
+        net.ok(key(KEY_SCOPES_MAX));
     }
 }

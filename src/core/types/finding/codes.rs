@@ -235,6 +235,9 @@ codes! {
     // Credentials and users
     /// An off-boarded user has seen a secret that still works.
     SecretExposed = "secret_exposed", Warning, "rotate the secret, or run `credentials confirm`";
+    /// API keys from an earlier version have more scopes than a new key can have.
+    KeyScopesExceeded = "key_scopes_exceeded", Warning,
+        "replace them, and run `apikeys delete`";
     /// A federated identity accepts the tokens of strangers.
     FederatedIdentityOpen = "federated_identity_open", Warning,
         "restrict it with `federated-identities update`";
