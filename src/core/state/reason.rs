@@ -503,6 +503,9 @@ hydrascale_machine::reasons! {
     too_many_links(max) "a command can link at most {max} users";
     too_many_oauth_clients(max)
         "there are {max} OAuth clients and federated identities already: delete one first";
+    too_many_predecessors(caller, count, max)
+        "{caller} descends from {count} recently deleted credentials, and the limit is {max}: \
+         create the new one with another credential, and rotate at most once an hour";
     too_many_requestable_groups(max) "at most {max} groups can be requestable: delete one";
     too_many_routes(routes, max) "{routes} routes are more than {max}";
     too_many_scim_groups(max) "the limit of {max} groups is exceeded; provision fewer";

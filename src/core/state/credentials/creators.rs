@@ -5,6 +5,7 @@
 //! stays while it has children.
 
 pub(crate) mod apply;
+mod chains;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -128,6 +128,7 @@ impl Txn<'_> {
         if op.is_link {
             self.check_limit((LINK_LIFETIME_MAX, "a sign-in link"), expires_at)?;
         }
+        self.shorten_chain()?;
         self.issue_api_key(op, false)
     }
 

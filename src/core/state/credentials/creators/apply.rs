@@ -77,6 +77,7 @@ impl Txn<'_> {
             actor: caller.map(|caller| caller.actor.clone()).unwrap_or_default(),
             person_id: person.map(|id| id.0),
             seen_by_id: self.first_to_see(entity, creator, person),
+            created_at_ms: self.time_in_chain(entity, creator),
             ..self.new_creation(entity)
         });
     }
@@ -89,7 +90,7 @@ impl Txn<'_> {
 
     /// Stores a row whose parents may have changed. Of too many contributors it keeps the newest ones,
     /// and the first, who may know the secret.
-    fn put_parents(&mut self, mut row: CreatorRow) {
+    pub(super) fn put_parents(&mut self, mut row: CreatorRow) {
         let mut seen = BTreeSet::from([row.creator.clone()]);
         row.contributors.reverse();
         row.contributors.retain(|contributor| seen.insert(contributor.clone()));

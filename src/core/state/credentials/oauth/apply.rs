@@ -55,6 +55,7 @@ impl Txn<'_> {
             created_at_ms: self.now().unix_ms(),
             ..Default::default()
         });
+        self.shorten_chain()?;
         self.record_creation(&Entity::Client(op.id.clone()), op.creator_id.map(UserId));
         Ok(done(0))
     }
