@@ -2,8 +2,21 @@
 
 use tokio::task::JoinHandle;
 
-/// Runs `work` on a thread where it may block, or as a task in a simulation.
+use crate::cpu_share::Blocking;
+
+/// Runs `work` on a thread where it may block. If the caller runs on the threads of a tailnet, the
+/// work counts towards that tailnet's share.
 pub fn spawn_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> JoinHandle<T> {
+    match Blocking::current() {
+        Some(threads) => threads.spawn(Box::new(work)),
+        None => spawn_shared(work),
+    }
+}
+
+/// Runs `work` in the runtime's blocking pool, or as a task in a simulation.
+pub(crate) fn spawn_shared<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> JoinHandle<T> {
     #[cfg(feature = "testing")]

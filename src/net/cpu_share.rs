@@ -1,92 +1,155 @@
-//! Share of a tailnet in the processors, for its blocking work.
+//! Threads of a tailnet. Its code runs on them and not on the runtime's workers, so that it can
+//! compute for any time without delaying consensus or another tailnet.
+//!
+//! A tailnet borrows a bounded number of threads while it has work, and has none while it is idle.
+//! Timers and sockets stay with the runtime.
 
+mod account;
+mod executor;
+#[cfg(test)]
+mod tests;
+
+use std::cell::RefCell;
+use std::future::pending;
 use std::sync::{Arc, LazyLock};
-use std::time::{Duration, Instant};
+use std::thread::available_parallelism;
 
-use parking_lot::Mutex;
-use tokio::runtime::{Builder, Handle, Runtime};
+use futures::future::Either;
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
-use super::blocking::spawn_blocking;
+pub use self::account::Account;
+use self::executor::Executor;
+use crate::blocking::spawn_shared;
+use crate::pool::Pool;
+use crate::tasks::joined;
 
-/// A share is this fraction of one processor.
-const SHARES_PER_PROCESSOR: u32 = 10;
-/// Time whose share can be used at once after a pause.
-const BURST: Duration = Duration::from_secs(1);
-/// Maximum time after its last work for which a tailnet is beyond its share.
-const EXCESS_MAX: Duration = Duration::from_secs(3);
+/// Lowest limit on a tailnet's blocking threads: one each for its policy, its deltas, its full maps
+/// and a request.
+const BLOCKING_THREADS_MIN: usize = 4;
 
-/// Provides threads with a low priority. They are separate, because a thread cannot raise its
-/// priority again. Without the runtime or the permission, the priority stays the same.
-static LOW_PRIORITY: LazyLock<Option<Runtime>> = LazyLock::new(|| {
-    Builder::new_current_thread()
-        .thread_name("low-priority")
-        .on_thread_start(lower_priority)
-        .build()
-        .ok()
-});
+static PROCESSORS: LazyLock<usize> =
+    LazyLock::new(|| available_parallelism().map_or(1, usize::from));
+static NORMAL_PRIORITY: LazyLock<Pool> = LazyLock::new(|| Pool::new("tailnet"));
+static LOW_PRIORITY: LazyLock<Pool> = LazyLock::new(|| Pool::with_low_priority("low-priority"));
 
-/// Sets the nice value of this thread to 15. Beside a normal thread, it then gets 3 % of a processor.
-fn lower_priority() {
-    // On other systems, this would apply to the whole process.
-    #[cfg(target_os = "linux")]
-    let _ = rustix::process::setpriority_process(None, 15);
+thread_local! {
+    /// Blocking threads of the tailnet whose tasks this thread polls.
+    static CURRENT: RefCell<Option<Arc<Blocking>>> = const { RefCell::new(None) };
 }
 
-/// Runs blocking work. Work beyond the share has a low priority, so that it uses only processors
-/// that others do not need. The default has no limit. Clones have the same share.
+/// Share of a tailnet in the processors. The default has no limit, and uses the runtime's threads.
+/// Clones have the same share.
 #[derive(Clone, Default)]
-pub struct CpuShare {
-    /// Time up to which the share is used.
-    used_until: Option<Arc<Mutex<Instant>>>,
+pub struct CpuShare(Option<Arc<Threads>>);
+
+struct Threads {
+    tasks: Arc<Executor>,
+    /// Separate, so that a slow request does not delay a revocation on its way to the nodes.
+    requests: Arc<Executor>,
+    blocking: Arc<Blocking>,
 }
 
 impl CpuShare {
-    /// Creates a share of a tenth of a processor.
+    /// Creates a share with threads of its own. On a runtime with one thread, as in a simulation,
+    /// it returns the default.
     pub fn limited() -> Self {
-        let used_until = Some(Arc::new(Mutex::new(Instant::now())));
-        Self { used_until }
+        let runtime = Handle::try_current()
+            .ok()
+            .filter(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread);
+        Self(runtime.map(|runtime| {
+            let permits = Semaphore::new(BLOCKING_THREADS_MIN.max(*PROCESSORS));
+            let blocking = Arc::new(Blocking { runtime, permits, account: Account::default() });
+            let executor = || Executor::new(Arc::clone(&blocking), PROCESSORS.div_ceil(2));
+            Arc::new(Threads { tasks: executor(), requests: executor(), blocking })
+        }))
     }
 
-    /// Runs `work` like [`spawn_blocking`].
+    /// Returns true if the share has threads of its own.
+    pub const fn is_limited(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// Runs a background task, or the request of a node. Dropping the result cancels `work`, and a
+    /// panic is resumed in the caller.
+    pub fn run<F>(&self, work: F) -> impl Future<Output = F::Output> + use<F>
+    where
+        F: Future<Output: Send> + Send + 'static,
+    {
+        match &self.0 {
+            None => Either::Left(work),
+            Some(threads) => Either::Right(threads.tasks.start(Box::pin(work))),
+        }
+    }
+
+    /// Like [`Self::run`], for a request to the tailnet's API or pages.
+    pub fn run_request<F>(&self, work: F) -> impl Future<Output = F::Output> + use<F>
+    where
+        F: Future<Output: Send> + Send + 'static,
+    {
+        match &self.0 {
+            None => Either::Left(work),
+            Some(threads) => Either::Right(threads.requests.start(Box::pin(work))),
+        }
+    }
+
+    /// Runs blocking work. Beyond the share it has a low priority, so that it uses only processors
+    /// that others do not need.
     pub fn spawn<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> JoinHandle<T> {
-        let Some(used_until) = self.used_until.clone() else {
-            return spawn_blocking(work);
-        };
-        let is_beyond = *used_until.lock() > Instant::now() + BURST;
-        let runtime = Handle::current();
-        let counted = move || {
-            let _entered = runtime.enter();
-            let start = Instant::now();
-            let result = work();
-            let mut until = used_until.lock();
-            let now = Instant::now();
-            let used = (now - start) * SHARES_PER_PROCESSOR;
-            *until = (now.max(*until) + used).min(now + BURST + EXCESS_MAX);
-            result
-        };
-        match is_beyond.then(|| LOW_PRIORITY.as_ref()).flatten() {
-            Some(threads) => threads.spawn_blocking(counted),
-            None => spawn_blocking(counted),
+        match &self.0 {
+            None => spawn_shared(work),
+            Some(threads) => Arc::clone(&threads.blocking).spawn(Box::new(work)),
         }
+    }
+
+    /// Returns the number of processors that the tailnet has recently used; zero without a limit.
+    pub fn load(&self) -> f64 {
+        self.0.as_deref().map_or(0.0, |Threads { tasks, requests, blocking }| {
+            tasks.account.load() + requests.account.load() + blocking.account.load()
+        })
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// Returns true in a future that runs on the threads of a tailnet.
+pub fn is_on_own_threads() -> bool {
+    CURRENT.with_borrow(Option::is_some)
+}
 
-    #[tokio::test]
-    async fn only_work_beyond_the_share_has_a_low_priority() {
-        let is_low = || std::thread::current().name() == Some("low-priority");
-        let heavy = CpuShare::limited();
-        let light = CpuShare::limited();
-        *heavy.used_until.as_ref().unwrap().lock() += Duration::from_hours(1);
-        assert!(heavy.spawn(is_low).await.unwrap());
-        assert!(!light.spawn(is_low).await.unwrap());
-        assert!(!CpuShare::default().spawn(is_low).await.unwrap());
+/// Blocking threads of a tailnet.
+pub(crate) struct Blocking {
+    runtime: Handle,
+    permits: Semaphore,
+    account: Account,
+}
+
+impl Blocking {
+    /// Returns the threads of the tailnet to which the running future belongs.
+    pub(crate) fn current() -> Option<Arc<Self>> {
+        CURRENT.with_borrow(Clone::clone)
+    }
+
+    pub(crate) fn spawn<T: Send + 'static>(
+        self: Arc<Self>,
+        work: Box<dyn FnOnce() -> T + Send>,
+    ) -> JoinHandle<T> {
+        let runtime = self.runtime.clone();
+        runtime.spawn(async move {
+            let _permit = self.permits.acquire().await;
+            let pool = if self.account.is_overdrawn() { &LOW_PRIORITY } else { &NORMAL_PRIORITY };
+            let this = Arc::clone(&self);
+            let working = pool.spawn(move || {
+                let _entered = this.runtime.enter();
+                this.account.measure(work)
+            });
+            match joined(working.await) {
+                Some(result) => result,
+                // The runtime is shutting down, and drops this task too.
+                None => pending().await,
+            }
+        })
     }
 }

@@ -13,6 +13,7 @@ pub mod http_client;
 pub mod keep_alive;
 pub mod metrics;
 pub mod page;
+mod pool;
 pub mod proxy_protocol;
 pub mod queue;
 pub mod reloadable;
