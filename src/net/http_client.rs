@@ -6,9 +6,11 @@ use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder, Url};
 use tokio::task::{JoinError, spawn_blocking};
 
+use crate::resolver::Resolver;
+
 /// Returns the settings of every client. A redirect does not reveal the URL, which may be a secret.
 pub fn builder() -> ClientBuilder {
-    Client::builder().user_agent("hydrascale").referer(false)
+    Client::builder().user_agent("hydrascale").referer(false).dns_resolver(Resolver::default())
 }
 
 /// Returns settings for a configured URL: a redirect cannot leave TLS, and the proxy of the

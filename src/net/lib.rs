@@ -17,6 +17,7 @@ mod pool;
 pub mod proxy_protocol;
 pub mod queue;
 pub mod reloadable;
+pub mod resolver;
 pub mod retry_after;
 pub mod socket;
 pub mod tailnet_path;

@@ -5,12 +5,11 @@ use std::error::Error;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use hydrascale_identity::federation;
-use hydrascale_net::http_client;
+use hydrascale_net::{http_client, resolver};
 use hydrascale_runtime::chain;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Client, Method, RequestBuilder, StatusCode};
-use tokio::net::lookup_host;
 use tokio::sync::OnceCell;
 use zeroize::Zeroizing;
 
@@ -75,9 +74,13 @@ impl Http {
     }
 
     async fn client(&self, has_tls: bool) -> Result<Client, TransportError> {
+        let system = resolver::Resolver::default();
         // A proxy or a redirect could reach an address that was not checked.
-        let builder = http_client::direct()
-            .dns_resolver(Resolver { destinations: self.destinations.clone(), has_tls });
+        let builder = http_client::direct().dns_resolver(Resolver {
+            system,
+            destinations: self.destinations.clone(),
+            has_tls,
+        });
         Ok(http_client::build(builder).await?)
     }
 }
@@ -120,15 +123,16 @@ impl From<reqwest::Error> for TransportError {
 /// Resolver that returns only allowed addresses, so that a connection uses the checked ones.
 #[derive(Clone)]
 struct Resolver {
+    system: resolver::Resolver,
     destinations: Destinations,
     has_tls: bool,
 }
 
 impl Resolve for Resolver {
     fn resolve(&self, name: Name) -> Resolving {
-        let Self { destinations, has_tls } = self.clone();
+        let Self { system, destinations, has_tls } = self.clone();
         Box::pin(async move {
-            let mut found: Vec<_> = lookup_host((name.as_str(), 0)).await?.collect();
+            let mut found = system.lookup(name).await?;
             found.retain(|address| destinations.allows(address.ip(), has_tls));
             if found.is_empty() {
                 return Err(DestinationError::NotAllowed.into());

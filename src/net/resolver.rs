@@ -1,0 +1,90 @@
+//! Lookups of names that a tailnet can choose.
+//!
+//! The system's resolver blocks a thread, and a lookup cannot be cancelled. Each resolver therefore
+//! has a few threads outside the runtime's blocking pool.
+
+use std::io;
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::sync::{Arc, LazyLock};
+
+use reqwest::dns::{Addrs, Name, Resolve, Resolving};
+use tokio::sync::Semaphore;
+
+use crate::pool::Pool;
+
+/// Maximum number of running lookups of a resolver: enough that a few silent names delay no others.
+/// Further ones wait until their requests time out.
+const LOOKUPS_MAX: usize = 8;
+
+static THREADS: LazyLock<Pool> = LazyLock::new(|| Pool::new("lookup"));
+
+/// Resolver of one HTTP client. Clones have the same limit.
+#[derive(Clone)]
+pub struct Resolver(Arc<Semaphore>);
+
+impl Default for Resolver {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(LOOKUPS_MAX)))
+    }
+}
+
+impl Resolver {
+    /// Returns the addresses of a host, with port 0.
+    ///
+    /// # Errors
+    /// The system cannot resolve the name.
+    pub async fn lookup(&self, name: Name) -> io::Result<Vec<SocketAddr>> {
+        self.run(move || (name.as_str(), 0).to_socket_addrs().map(Vec::from_iter)).await?
+    }
+
+    async fn run<T: Send + 'static>(
+        &self,
+        lookup: impl FnOnce() -> T + Send + 'static,
+    ) -> io::Result<T> {
+        let permit = Arc::clone(&self.0).acquire_owned().await;
+        let running = THREADS.spawn(move || {
+            // The lookup counts until it returns, even if its caller has given up.
+            let _permit = permit;
+            lookup()
+        });
+        Ok(running.await?)
+    }
+}
+
+impl Resolve for Resolver {
+    fn resolve(&self, name: Name) -> Resolving {
+        let this = self.clone();
+        Box::pin(async move {
+            let found: Addrs = Box::new(this.lookup(name).await?.into_iter());
+            Ok(found)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use futures::FutureExt;
+    use tokio::runtime::Builder;
+
+    use super::*;
+
+    #[test]
+    fn issuers_whose_dns_does_not_answer_do_not_take_the_shared_threads() {
+        let runtime = Builder::new_current_thread().max_blocking_threads(1).build().unwrap();
+        runtime.block_on(async {
+            let resolver = Resolver::default();
+            let give_up = |_| {
+                let (answer, answered) = mpsc::channel::<()>();
+                assert!(resolver.run(move || answered.recv()).now_or_never().is_none());
+                answer
+            };
+            let answers = Vec::from_iter((0..512).map(give_up));
+            tokio::task::spawn_blocking(|| ()).await.unwrap();
+            let found = Resolver::default().lookup("localhost".parse().unwrap()).await.unwrap();
+            assert!(found[0].ip().is_loopback());
+            assert_eq!(answers.iter().filter(|answer| answer.send(()).is_ok()).count(), 8);
+        });
+    }
+}
