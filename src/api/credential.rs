@@ -37,6 +37,25 @@ impl Credential {
         }
     }
 
+    /// Returns false once a verified credential is deleted or expired, or its user or its tailnet is
+    /// suspended. Unlike [`Self::verify`], its cost does not depend on scopes and tags.
+    pub(super) fn is_still_valid(&self, state: &State, now: Timestamp) -> bool {
+        let prefix = self.0.prefix();
+        if state.is_closed() {
+            return false;
+        }
+        if self.0.kind() == SecretKind::OauthToken {
+            return state.oauth_token(prefix).is_some_and(|token| {
+                token.expires_at_ms > now.unix_ms()
+                    && state.oauth_client(&token.client_id).is_some()
+            });
+        }
+        state.api_key_by_prefix(prefix).is_some_and(|key| {
+            let user = key.user_id.and_then(|id| state.user(id));
+            !key.is_expired(now) && user.is_none_or(|user| !user.is_suspended())
+        })
+    }
+
     /// Verifies the credential against the stored hash.
     pub(super) fn verify(&self, state: &State, now: Timestamp) -> Result<Caller, ApiError> {
         let prefix = state.has_secret(&self.0).then(|| self.0.prefix());

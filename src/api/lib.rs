@@ -65,7 +65,7 @@ pub use self::state::{Access, ApiState};
 pub use self::v1::cluster::cluster_report;
 use hydrascale_cluster::{Attempt, Cluster};
 use hydrascale_config::telemetry::{TRACEPARENT, continue_trace};
-use hydrascale_net::acceptor::Connection;
+use hydrascale_net::acceptor::{Connection, tenant_of};
 
 const APPLIED_INDEX: HeaderName = HeaderName::from_static("x-raft-applied-index");
 const MIN_INDEX: HeaderName = HeaderName::from_static("x-raft-min-index");
@@ -220,10 +220,18 @@ fn record_use(api: &ApiState, caller: &Caller) {
     }
 }
 
-/// Records that the caller's connection is authenticated.
+/// Records that the caller's connection is authenticated for as long as its credential is valid.
 fn record_connection(api: &ApiState, request: &Parts, caller: &Caller) {
-    if let Some(connection) = request.extensions.get::<Connection>() {
-        connection.permit.authenticate(api.limited_as(&caller.name));
+    // The first tailnet has recorded the connection of an operator.
+    if api.access_of(&request.extensions) == Access::ApiKey
+        && let Some(connection) = request.extensions.get::<Connection>()
+        && let Ok(credential) = Credential::read(&request.headers, &request.extensions)
+    {
+        let cluster = api.cluster.clone();
+        let clock = api.clock.clone();
+        let tenant = tenant_of(cluster.state().id());
+        let is_valid = move || credential.is_still_valid(&cluster.state(), clock.now());
+        connection.permit.authenticate_while(tenant, &caller.name, is_valid);
     }
 }
 

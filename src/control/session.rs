@@ -17,6 +17,7 @@ use bytes::{Bytes, BytesMut};
 use h2::RecvStream;
 use hydrascale_budget::{Permit, Refusal, Source};
 use hydrascale_cluster::SessionStart;
+use hydrascale_net::acceptor::tenant_of;
 use hydrascale_state::{Locator, Node};
 use hydrascale_tailnets::KeyRotation;
 use hydrascale_types::tailcfg::{self, DecodeError};
@@ -150,15 +151,15 @@ impl Session {
     /// otherwise makes it anonymous. Returns true if it is authenticated afterwards.
     pub(super) fn authenticate_connection(&self) -> bool {
         let Peer { machine_key, permit, .. } = &self.peer;
-        let tailnets = self.control.cluster().tailnets();
-        let now = self.control.now();
-        let machine = Locator::Machine(*machine_key);
-        let mut nodes =
-            tailnets.holders(&machine).flat_map(|state| state.nodes_by_machine(*machine_key));
-        if !nodes.any(|node| node.has_access(now)) {
-            permit.revoke();
-        } else if !permit.is_authenticated() {
-            permit.authenticate(machine_key);
+        let machine = *machine_key;
+        match tailnet_with_access(&self.control, machine) {
+            None => permit.revoke(),
+            Some(_) if permit.is_authenticated() => {}
+            Some(id) => {
+                let control = self.control.clone();
+                let is_valid = move || tailnet_with_access(&control, machine).is_some();
+                permit.authenticate_while(tenant_of(id), machine, is_valid);
+            }
         }
         permit.is_authenticated()
     }
@@ -405,6 +406,17 @@ impl Session {
         self.control.metrics().limit_hit(Limit::BodiesPerSession);
         self.bodies.acquire().await.ok()
     }
+}
+
+/// Returns a tailnet in which a node with this machine key has access.
+fn tailnet_with_access(control: &Control, machine: MachineKey) -> Option<TailnetId> {
+    let tailnets = control.cluster().tailnets();
+    let now = control.now();
+    tailnets
+        .holders(&Locator::Machine(machine))
+        .filter(|state| !state.is_closed())
+        .find(|state| state.nodes_by_machine(machine).any(|node| node.has_access(now)))
+        .map(|state| state.id())
 }
 
 /// Reason why a body was not read.

@@ -5,7 +5,8 @@ use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use hydrascale_budget::{Budget, Permit, Refusal, Source};
+use hydrascale_budget::{Budget, Permit, Refusal, Source, Tenant};
+use hydrascale_types::TailnetId;
 use ipnet::IpNet;
 use tokio::net::TcpStream;
 
@@ -46,6 +47,12 @@ pub enum Rejection {
     Budget(Refusal),
     /// The PROXY protocol header is missing or invalid.
     ProxyHeader,
+}
+
+/// Returns the tenant as which the connections of a tailnet count. The first tailnet is none, so its
+/// authenticated connections are never evicted.
+pub fn tenant_of(tailnet: TailnetId) -> Option<Tenant> {
+    (tailnet != TailnetId::FIRST).then_some(tailnet.0)
 }
 
 impl Acceptor {

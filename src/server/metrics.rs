@@ -213,7 +213,7 @@ fn collect_budget(scrape: &mut Scrape<'_>, budget: &Budget) -> fmt::Result {
     scrape.gauge("anonymous_connections", help, usage.anonymous)?;
     let help = "Connections with valid credentials";
     scrape.gauge("authenticated_connections", help, usage.authenticated)?;
-    let help = "Anonymous connections closed to make room";
+    let help = "Connections closed to make room";
     scrape.counter("evictions", help, usage.evicted)
 }
 

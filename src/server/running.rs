@@ -102,6 +102,7 @@ impl RunningReplica {
         // them most.
         let names = bootstrap_dns::spawn(config.server_url.host(), &cluster, &mut tasks);
         let acceptors = Acceptors::new(&mut reloader, capacity::connection_limits());
+        tasks.spawn(acceptors.watch(cluster.clone()));
         let acceptor = acceptors.relay.clone();
         let relay =
             relay::start(config, listeners.relay, acceptor, &cluster, names.clone(), &mut tasks)?;

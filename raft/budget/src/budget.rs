@@ -2,8 +2,8 @@
 
 use std::fmt::Display;
 use std::hash::{BuildHasher, Hash, RandomState};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::{Arc, Weak};
 use std::thread::available_parallelism;
 use std::time::Duration;
 
@@ -12,10 +12,11 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::ledger::{Id, Ledger};
+use crate::ledger::{Id, Ledger, Principal};
 use crate::rate::Rates;
 use crate::recent::{AuthenticatedSources, LoggedSources};
-use crate::{Limits, Refusal, Source, Usage};
+use crate::rechecks::{Check, Rechecks};
+use crate::{Limits, Refusal, Source, Tenant, Usage};
 
 /// Number of requests that count as part of their connection: enough for a registration. Without
 /// them, the connections of an office could use up its rate, and none would get further.
@@ -45,6 +46,7 @@ struct Tables {
     ledger: Ledger,
     rates: Rates,
     authenticated: AuthenticatedSources,
+    rechecks: Rechecks,
     last_id: Id,
 }
 
@@ -90,6 +92,7 @@ impl Budget {
             is_authenticated: AtomicBool::new(false),
             is_transferred: AtomicBool::new(false),
             prepaid: AtomicU8::new(PREPAID_REQUESTS),
+            check: Mutex::default(),
         };
         self.change(source, |tables, now| {
             let is_stranger = tables.charge(source, now)?;
@@ -120,7 +123,27 @@ impl Budget {
 
     /// Returns true if authenticated connections leave no room for a new one.
     pub fn is_full(&self) -> bool {
-        self.usage().authenticated >= self.0.limits.connections
+        let ledger = &self.0.tables.lock().ledger;
+        let authenticated = ledger.usage.authenticated;
+        authenticated >= self.0.limits.connections && ledger.tenants.excess(authenticated).is_none()
+    }
+
+    /// Returns the tenant with the most authenticated connections, and their number.
+    pub fn largest_tenant(&self) -> Option<(Tenant, usize)> {
+        self.0.tables.lock().ledger.tenants.largest()
+    }
+
+    /// Checks the credentials of the next connections, and makes those with invalid ones anonymous.
+    /// Call this at an interval. `has_changed` is true if a credential may have been revoked since
+    /// the last call.
+    pub fn recheck(&self, has_changed: bool) {
+        let round = self.0.tables.lock().rechecks.next_round(has_changed);
+        for permit in round.iter().filter_map(Weak::upgrade) {
+            let check = permit.check.lock().clone();
+            if permit.is_authenticated() && check.is_some_and(|Check(is_valid)| !is_valid()) {
+                permit.revoke();
+            }
+        }
     }
 
     /// Returns true at most once per minute and source. Any host can cause a refusal, so its log
@@ -154,7 +177,7 @@ impl Budget {
         let changed = change(&mut self.0.tables.lock(), Instant::now());
         let evicted = changed.inspect_err(|refusal| self.report(source, refusal))?;
         if let Some(evicted) = evicted {
-            self.report(evicted, &"a connection without credentials was evicted");
+            self.report(evicted, &"a connection was evicted to make room for another one");
         }
         Ok(())
     }
@@ -180,6 +203,7 @@ pub struct Permit {
     is_authenticated: AtomicBool,
     is_transferred: AtomicBool,
     prepaid: AtomicU8,
+    check: Mutex<Option<Check>>,
 }
 
 impl Permit {
@@ -294,14 +318,38 @@ impl Permit {
     /// Records that the client has proved to be `principal`, which makes its source preferred. The
     /// connection stays anonymous if the principal has too many.
     pub fn authenticate(&self, principal: impl Hash) {
-        let principal = self.budget.0.principals.hash_one(principal);
-        let mut tables = self.budget.0.tables.lock();
-        self.prefer_source(&mut tables);
-        let is_authenticated = tables.ledger.authenticate(self.id, principal);
-        self.is_authenticated.store(is_authenticated, Ordering::Relaxed);
+        self.authenticate_in(None, principal);
     }
 
-    /// Returns true if the connection is authenticated, and is therefore never evicted.
+    /// Like [`Self::authenticate`], for a principal that may belong to a tenant. Returns false if the
+    /// principal has too many connections. The caller must close the connection when it is
+    /// [evicted](Self::evicted), and when its credential is revoked.
+    pub fn authenticate_in(&self, tenant: Option<Tenant>, principal: impl Hash) -> bool {
+        let principal = Principal { tenant, hash: self.budget.0.principals.hash_one(principal) };
+        let mut tables = self.budget.0.tables.lock();
+        self.prefer_source(&mut tables);
+        let is_counted = tables.ledger.authenticate(self.id, principal, &self.evicted);
+        self.is_authenticated.fetch_or(is_counted, Ordering::Relaxed);
+        is_counted
+    }
+
+    /// Like [`Self::authenticate_in`], but [`Budget::recheck`] makes the connection anonymous once
+    /// `is_valid` returns false. That function must be cheap, and must not own this permit.
+    pub fn authenticate_while(
+        self: &Arc<Self>,
+        tenant: Option<Tenant>,
+        principal: impl Hash,
+        is_valid: impl Fn() -> bool + Send + Sync + 'static,
+    ) {
+        let mut check = self.check.lock();
+        if self.authenticate_in(tenant, principal)
+            && check.replace(Check(Arc::new(is_valid))).is_none()
+        {
+            self.budget.0.tables.lock().rechecks.permits.insert(self.id, Arc::downgrade(self));
+        }
+    }
+
+    /// Returns true if the connection is authenticated.
     pub fn is_authenticated(&self) -> bool {
         self.is_authenticated.load(Ordering::Relaxed)
     }
@@ -341,5 +389,6 @@ impl Drop for Permit {
             self.prefer_source(&mut tables);
         }
         tables.ledger.remove(self.id);
+        tables.rechecks.permits.remove(&self.id);
     }
 }

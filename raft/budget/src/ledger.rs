@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::tenants::{Tenant, Tenants};
 use crate::{Limits, Refusal, Source};
 
 /// Age before which only a source with a better [`Rank`] evicts a connection: enough for the
@@ -39,10 +40,17 @@ struct Rank {
     connections: usize,
 }
 
+/// Owner of authenticated connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Principal {
+    pub(crate) tenant: Option<Tenant>,
+    pub(crate) hash: u64,
+}
+
 #[derive(Clone, Copy, Debug)]
 enum Slot {
     Anonymous(Source),
-    Authenticated(Source, u64),
+    Authenticated(Source, Principal),
     Closing,
 }
 
@@ -66,7 +74,8 @@ pub(crate) struct Ledger {
     shares: HashMap<Source, Share>,
     /// The keys of all shares; the last one loses its oldest connection next.
     order: BTreeSet<(Rank, Reverse<Id>, Source)>,
-    principals: HashMap<u64, usize>,
+    principals: HashMap<Principal, usize>,
+    pub(crate) tenants: Tenants,
     pub(crate) usage: Usage,
 }
 
@@ -85,6 +94,10 @@ impl Ledger {
             if source.is_public() && connections >= limits.anonymous_per_source() {
                 let own = self.shares.get(&source).and_then(|share| share.key(source));
                 (own, Refusal::SourceConnections)
+            } else if open >= limits.connections
+                && let Some(owner) = self.evict_excess(limits)
+            {
+                return Ok(Some(owner));
             } else if self.usage.anonymous >= limits.anonymous || open >= limits.connections {
                 (self.order.last().copied(), Refusal::Connections)
             } else {
@@ -101,10 +114,27 @@ impl Ledger {
         if !yields || self.usage.closing >= Limits::CLOSING {
             return Err(refusal);
         }
+        self.evict(id, &evict);
+        Ok(Some(owner))
+    }
+
+    /// Evicts a connection of a tenant that has more than its share, and returns its source. This
+    /// leaves as much room for handshakes as one source can use, and no more for a flood.
+    fn evict_excess(&mut self, limits: Limits) -> Option<Source> {
+        let Usage { anonymous, authenticated, closing, .. } = self.usage;
+        if anonymous > limits.anonymous_per_source() || closing >= Limits::CLOSING {
+            return None;
+        }
+        let (id, evict) = self.tenants.excess(authenticated)?;
+        let source = self.source(id)?;
+        self.evict(id, &evict);
+        Some(source)
+    }
+
+    fn evict(&mut self, id: Id, token: &CancellationToken) {
         self.close(id);
         self.usage.evicted += 1;
-        evict.cancel();
-        Ok(Some(owner))
+        token.cancel();
     }
 
     /// Adds an anonymous connection, for which [`Self::make_room`] has succeeded.
@@ -132,11 +162,16 @@ impl Ledger {
         }
     }
 
-    /// Returns true if the connection is authenticated afterwards.
-    pub(crate) fn authenticate(&mut self, id: Id, principal: u64) -> bool {
+    /// Returns true if the connection counts for `principal` afterwards. Otherwise it is unchanged.
+    pub(crate) fn authenticate(
+        &mut self,
+        id: Id,
+        principal: Principal,
+        evict: &CancellationToken,
+    ) -> bool {
         let source = match self.slots.get(&id) {
-            Some(Slot::Anonymous(source)) => *source,
-            Some(Slot::Authenticated(..)) => return true,
+            Some(Slot::Authenticated(_, known)) if *known == principal => return true,
+            Some(Slot::Anonymous(source) | Slot::Authenticated(source, _)) => *source,
             Some(Slot::Closing) | None => return false,
         };
         self.edit_share(source, |share| share.is_stranger = false);
@@ -148,6 +183,9 @@ impl Ledger {
         self.remove(id);
         self.slots.insert(id, Slot::Authenticated(source, principal));
         self.usage.authenticated += 1;
+        if let Some(tenant) = principal.tenant {
+            self.tenants.edit(tenant, |connections| drop(connections.insert(id, evict.clone())));
+        }
         true
     }
 
@@ -168,6 +206,9 @@ impl Ledger {
                 self.usage.authenticated -= 1;
                 let left = self.principals.remove(&principal).filter(|count| *count > 1);
                 self.principals.extend(left.map(|count| (principal, count - 1)));
+                if let Some(tenant) = principal.tenant {
+                    self.tenants.edit(tenant, |connections| drop(connections.remove(&id)));
+                }
             }
             Some(Slot::Closing) => self.usage.closing -= 1,
             None => {}
@@ -189,6 +230,6 @@ impl Ledger {
     #[cfg(test)]
     pub(crate) fn is_empty(&self) -> bool {
         let tables = [self.slots.len(), self.shares.len(), self.order.len()];
-        tables == [0; 3] && self.principals.is_empty()
+        tables == [0; 3] && self.principals.is_empty() && self.tenants.largest().is_none()
     }
 }

@@ -12,7 +12,9 @@ mod limits;
 mod paced;
 mod rate;
 mod recent;
+mod rechecks;
 mod source;
+mod tenants;
 #[cfg(test)]
 mod tests;
 
@@ -22,3 +24,4 @@ pub use self::ledger::Usage;
 pub use self::limits::{Limits, Refusal};
 pub use self::paced::{Pacing, paced};
 pub use self::source::Source;
+pub use self::tenants::Tenant;

@@ -26,6 +26,68 @@ fn a_source_is_an_ipv4_address_or_an_ipv6_network() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn deleting_each_key_after_64_connections_does_not_let_one_address_hold_them_all() {
+    let budget = budget(1000, 40);
+    let mut held = Vec::new();
+    for name in 0..20 {
+        let key = Arc::new(());
+        for _ in 0..PER_PRINCIPAL_MAX {
+            let permit = Arc::new(budget.admit(public(1)).unwrap());
+            let stored = Arc::downgrade(&key);
+            permit.authenticate_while(Some(2), name, move || stored.strong_count() > 0);
+            held.push(permit);
+        }
+        budget.recheck(true);
+        assert_eq!(budget.largest_tenant(), Some((2, 64)));
+        drop(key);
+        budget.recheck(true);
+        held.retain(|permit| permit.is_preferred());
+        assert_eq!((budget.usage().authenticated, held.len()), (0, 10));
+        advance(GRACE).await;
+    }
+    drop(held);
+    assert!(budget.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn rechecks_reach_every_connection_without_a_change() {
+    let budget = budget(1000, 1000);
+    let held = Vec::from_iter((0..200).map(|name| {
+        let permit = Arc::new(budget.admit(public(1)).unwrap());
+        permit.authenticate_while(None, name, move || name % 2 == 0);
+        permit
+    }));
+    (0..4).for_each(|_| budget.recheck(false));
+    assert_eq!(held.iter().filter(|permit| permit.is_authenticated()).count(), 100);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tenant_that_has_filled_the_budget_makes_room_for_others_down_to_its_share() {
+    let budget = budget(8, 4);
+    let connect = |tenant| {
+        let permit = budget.admit(public(1)).ok()?;
+        permit.authenticate_in(tenant, "key").then_some(permit)
+    };
+    let held = Vec::from_iter((0..8).filter_map(|_| connect(Some(2))));
+    assert!(!budget.is_full());
+    let others = Vec::from_iter((0..8).filter_map(|_| connect(None)));
+    assert_eq!(evicted(&held), [4, 5, 6, 7]);
+    assert!(others.len() == 4 && evicted(&others).is_empty() && budget.is_full());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_flood_without_credentials_takes_few_connections_from_a_tenant() {
+    let budget = budget(8, 4);
+    let held = Vec::from_iter((0..8).map(|name| {
+        let permit = budget.admit(public(1)).unwrap();
+        permit.authenticate_in(Some(2), name);
+        permit
+    }));
+    let _flood = Vec::from_iter((2..50).map(|source| budget.admit(public(source))));
+    assert_eq!(evicted(&held), [6, 7]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn one_source_gets_a_quarter_and_then_replaces_its_own_old_connections() {
     let budget = budget(100, 8);
     let held = admit(&budget, [1, 1]);

@@ -11,7 +11,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use hydrascale_cluster::{Attempt, AuditEvent, Cluster};
 use hydrascale_config::{OidcConfig, ProviderConfig};
-use hydrascale_net::acceptor::Connection;
+use hydrascale_net::acceptor::{Connection, tenant_of};
 use hydrascale_net::client_address::{ClientAddress, report_refusal};
 use hydrascale_net::reloadable::Reloadable;
 use serde_json::{Map, Value};
@@ -115,7 +115,7 @@ async fn serve(
             event.actor = format!("scim:{}", provider.config.name);
             event.action = "scim.request".to_owned();
             if let Some(connection) = request.extensions().get::<Connection>() {
-                connection.permit.authenticate(&event.actor);
+                service.record_connection(connection, &event.actor);
             }
             let path = path.map(|path| path.0).unwrap_or_default();
             service.run(provider, path, request, event.clone()).await
@@ -141,6 +141,14 @@ async fn serve(
 }
 
 impl Service {
+    /// Authenticates a connection for the time of a request. The budget cannot check the token
+    /// again, because that may be in a file.
+    fn record_connection(&self, connection: &Connection, actor: &str) {
+        let tenant = tenant_of(self.cluster.state().id());
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
+        connection.permit.authenticate_while(tenant, actor, move || Instant::now() < deadline);
+    }
+
     /// Runs a request on a blocking thread: a large group or a search would delay map streams.
     async fn run(
         self: &Arc<Self>,

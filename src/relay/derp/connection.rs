@@ -183,8 +183,8 @@ impl UpgradedConnection<'_> {
         Span::current().record("node.key", field::display(client.key().short()));
         let close_generation = relay.clients.close_generation();
         admit(relay, client.key(), *remote).await?;
-        permit.authenticate(client.key());
-        if !permit.is_authenticated() {
+        let tenant = relay.admission.share(&client.key()).map(|share| share.id.0);
+        if !permit.authenticate_in(tenant, client.key()) {
             return Err(ConnectError::ConnectionLimit);
         }
         let registered = register(relay, self.id, &client);
@@ -194,6 +194,7 @@ impl UpgradedConnection<'_> {
             read_ahead,
             progress: self.progress,
             permit: Arc::clone(permit),
+            is_evictable: tenant.is_some(),
         })
     }
 }
@@ -205,6 +206,8 @@ struct AdmittedConnection {
     read_ahead: BytesMut,
     progress: WriteProgress,
     permit: Arc<Permit>,
+    /// True in an additional tailnet, which may have to make room for others.
+    is_evictable: bool,
 }
 
 impl AdmittedConnection {
@@ -217,12 +220,15 @@ impl AdmittedConnection {
         // Boxed, because each future that wraps it would contain another copy of the TLS state.
         let io = Box::new(io);
         let forward = async move {
-            let _permit = self.permit;
+            let permit = self.permit;
             let registered = self.registered;
             let Registered { relay, client } = &registered;
-            let reason =
-                client_io::serve(io, self.read_ahead, self.progress, client, &relay.clients).await;
-            tracing::debug!(reason = reason.as_str(), "relay client disconnected");
+            let reason = tokio::select! {
+                biased;
+                reason = client_io::serve(io, self.read_ahead, self.progress, client, &relay.clients) => reason.as_str(),
+                () = permit.evicted(), if self.is_evictable => "evicted",
+            };
+            tracing::debug!(reason, "relay client disconnected");
         };
         relay.spawn_forwarding(forward.in_current_span());
     }

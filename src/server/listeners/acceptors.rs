@@ -1,11 +1,18 @@
 //! Budgets and load balancers of the public listeners.
 
+use std::time::Duration;
+
 use hydrascale_budget::{Budget, Limits};
+use hydrascale_cluster::Cluster;
 use hydrascale_config::ProxyProtocolConfig;
 use hydrascale_net::acceptor::Acceptor;
 use hydrascale_net::proxy_protocol::ProxySenders;
+use hydrascale_runtime::timers::next_tick;
 
 use crate::reload::Reloader;
+
+/// Interval at which the credentials of open connections are checked again.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Acceptors by listener. All but the relay's share one budget.
 pub(crate) struct Acceptors {
@@ -31,6 +38,20 @@ impl Acceptors {
             grpc: acceptor(&client, |all| all.grpc.clone()),
             challenges: acceptor(&client, |_| ProxySenders::default()),
             relay: acceptor(&relay, |all| all.relay.clone()),
+        }
+    }
+
+    /// Returns the task that makes connections anonymous whose credentials are no longer valid. The
+    /// relay closes such connections itself.
+    pub(crate) fn watch(&self, cluster: Cluster) -> impl Future<Output = ()> + use<> {
+        let client = self.client.budget.clone();
+        async move {
+            let mut checked = 0;
+            loop {
+                next_tick(RECHECK_INTERVAL).await;
+                let index = cluster.applied_index();
+                client.recheck(std::mem::replace(&mut checked, index) != index);
+            }
         }
     }
 }
