@@ -24,6 +24,8 @@ use super::view::Applied;
 const IN_FLIGHT_MAX: usize = 64;
 /// Maximum number of ticks that are proposed at once, because other entries wait behind them.
 const TICKS_MAX: usize = 64;
+/// Maximum number of a tailnet's reads in the queue that all tailnets share: an eighth of that queue.
+const READS_MAX: usize = 512;
 
 /// Part of the first tailnet's handle.
 pub(super) struct Additional {
@@ -91,6 +93,7 @@ impl Cluster {
             id,
             log: Arc::clone(&self.inner.consensus),
             turns: Arc::clone(&self.inner.additional.as_ref()?.turns),
+            reads: Semaphore::new(READS_MAX),
         })
     }
 }
@@ -101,6 +104,7 @@ struct TailnetLog {
     id: TailnetId,
     log: Arc<dyn Consensus>,
     turns: Arc<Semaphore>,
+    reads: Semaphore,
 }
 
 /// Replaces the refusal for a feature level, which is the only precondition that the log checks.
@@ -127,7 +131,10 @@ impl Consensus for TailnetLog {
     }
 
     fn read_index(&self) -> BoxFuture<'_, Result<u64, ReadError>> {
-        self.log.read_index()
+        Box::pin(async move {
+            let _turn = self.reads.acquire().await;
+            self.log.read_index().await
+        })
     }
 
     fn status(&self) -> Status {
@@ -162,6 +169,8 @@ impl Consensus for TailnetLog {
 #[cfg(test)]
 mod tests {
     use hydrascale_proto::state::v1::{Quota, QuotaValue};
+    use hydrascale_state::Queue;
+    use tokio::time::Instant;
 
     use super::*;
     use crate::testing::{Start as _, Tailnet, op};
@@ -226,5 +235,19 @@ mod tests {
         assert!(
             join_all((0..20).map(|_| first.propose(op::tick()))).await.iter().all(Result::is_ok)
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn expensive_entries_delay_only_the_next_ones_of_the_same_tailnet_and_queue() {
+        let (first, acme, _control) = with_acme().await;
+        let other = first.create_tailnet("other").await;
+        let cost = Duration::from_millis(300);
+        acme.inner.view.log_share.account(Queue::Admin).charge(cost);
+        other.inner.view.log_share.account(Queue::Registration).charge(cost);
+        for (tailnet, seconds) in [(first.clone(), 0), (other, 0), (acme, 2)] {
+            let start = Instant::now();
+            tailnet.ok(op::create_user("bob")).await;
+            assert_eq!(start.elapsed().as_secs(), seconds);
+        }
     }
 }

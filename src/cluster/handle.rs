@@ -48,7 +48,7 @@ pub struct Cluster {
 
 pub(super) struct Inner {
     pub(super) consensus: Arc<dyn Consensus>,
-    view: Arc<View>,
+    pub(super) view: Arc<View>,
     /// `None` in the handle of an additional tailnet.
     pub(super) additional: Option<Additional>,
     pub(super) replica: Arc<ThisReplica>,
@@ -56,7 +56,6 @@ pub(super) struct Inner {
     pub(super) audit_queues: AuditQueues,
     pub(super) key_uses: Arc<KeyUses>,
     change_rate: ChangeRate,
-    cpu: CpuShare,
     soft: Arc<SoftState>,
     paths: Arc<PathReports>,
     policy: PolicyReader,
@@ -155,8 +154,12 @@ impl Cluster {
         replica: Arc<ThisReplica>,
         mut tasks: JoinSet<()>,
     ) -> Self {
-        let proposals =
-            Proposals::spawn(Arc::clone(&consensus), replica.metrics.clone(), &mut tasks);
+        let proposals = Proposals::spawn(
+            Arc::clone(&consensus),
+            &view.log_share,
+            replica.metrics.clone(),
+            &mut tasks,
+        );
         let paths = PathReports::new(
             &consensus,
             &view,
@@ -170,7 +173,6 @@ impl Cluster {
             soft: SoftState::spawn(proposals.clone(), Arc::clone(&view), replica.id, &mut tasks),
             audit_queues: AuditQueues::spawn(&proposals, &mut tasks),
             key_uses: KeyUses::spawn(proposals.clone(), &mut tasks),
-            cpu: additional.as_ref().map_or_else(CpuShare::limited, |_| CpuShare::default()),
             consensus,
             view,
             additional,
@@ -413,7 +415,7 @@ impl Cluster {
 
     /// Returns the share of this tailnet in the processors. The first tailnet has no limit.
     pub fn cpu(&self) -> &CpuShare {
-        &self.inner.cpu
+        &self.inner.view.cpu
     }
 
     /// Returns the counters of this handle.

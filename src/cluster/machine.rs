@@ -92,6 +92,22 @@ impl Machine {
         Some(view)
     }
 
+    /// Runs `apply`, and charges its time to an additional tailnet that can propose at this replica.
+    fn measure<T>(
+        &self,
+        id: TailnetId,
+        command: &pb::Command,
+        bytes: usize,
+        apply: impl FnOnce() -> T,
+    ) -> T {
+        let view = self.additional.lock().get(&id).and_then(Weak::upgrade);
+        // A simulation has no limits, because it must not depend on real time.
+        match view.filter(|view| view.cpu.is_limited()) {
+            Some(view) => view.log_share.measure(command, bytes, apply),
+            None => apply(),
+        }
+    }
+
     /// Subscribes to the changes that additional tailnets have of their own.
     pub(super) fn subscribe_additional(&self) -> broadcast::Receiver<Arc<Applied>> {
         self.additional_changes.subscribe()
@@ -142,6 +158,7 @@ impl StateMachine for Machine {
     fn apply(&self, ctx: &ApplyContext, command: &[u8]) -> Result<Effects, MachineError> {
         let span = tracing::debug_span!("apply", raft.index = ctx.index);
         let _entered = span.entered();
+        let bytes = command.len();
         let (id, command) =
             decode(command).map_err(|error| halt("cannot decode the command", error))?;
         let ctx = hydrascale_state::ApplyContext {
@@ -150,9 +167,8 @@ impl StateMachine for Machine {
             level: ctx.level,
         };
         let mut working = self.working.lock();
-        let applied = working
-            .tailnets
-            .apply(&ctx, id, &command)
+        let applied = self
+            .measure(id, &command, bytes, || working.tailnets.apply(&ctx, id, &command))
             .map_err(|error| halt("this version cannot apply the command", error))?;
         working.changes.merge(applied.changes);
         Ok(Effects {

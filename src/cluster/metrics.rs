@@ -31,6 +31,8 @@ pub enum Limit {
     ChangesPerSecond,
     /// The quota `stored_bytes` of an additional tailnet
     StoredBytes,
+    /// The share of an additional tailnet in the log; the entry is only delayed
+    LogShare,
     /// `REPORT_COST` of a node's path reports
     PathRate,
     /// `UNKNOWN_NODES_MAX` of path reports from other replicas

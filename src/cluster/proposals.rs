@@ -4,6 +4,7 @@
 pub(crate) mod change_rate;
 #[cfg(test)]
 mod concurrent_tests;
+pub(crate) mod log_share;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tracing::{Instrument, Span};
 
+use self::log_share::LogShare;
 use super::consensus::Consensus;
 use super::error::ProposeError;
 use super::metrics::{ClusterMetrics, Limit};
@@ -91,13 +93,14 @@ impl Proposals {
     /// Starts the batching tasks in `tasks`.
     pub(super) fn spawn(
         consensus: Arc<dyn Consensus>,
+        share: &Arc<LogShare>,
         metrics: ClusterMetrics,
         tasks: &mut JoinSet<()>,
     ) -> Self {
         let mut spawn = |kind| {
             let (queue, incoming) = mpsc::channel(QUEUE_DEPTH);
             let batcher = Batcher::new(kind, incoming, metrics.clone());
-            tasks.spawn(batcher.run(Arc::clone(&consensus)));
+            tasks.spawn(batcher.run(Arc::clone(&consensus), Arc::clone(share)));
             queue
         };
         Self {
@@ -203,7 +206,7 @@ impl Batcher {
         }
     }
 
-    async fn run(mut self, consensus: Arc<dyn Consensus>) {
+    async fn run(mut self, consensus: Arc<dyn Consensus>, share: Arc<LogShare>) {
         let slots = Arc::new(Semaphore::new(PIPELINED_MAX as usize));
         let mut in_flight = JoinSet::new();
         loop {
@@ -218,6 +221,10 @@ impl Batcher {
             let Some(first) = first else {
                 return;
             };
+            if !self.wait_for_share(&share, first.queued_at).await {
+                self.refuse_expired(first);
+                continue;
+            }
             let weight = if self.is_pipelined(&first) {
                 self.pace().await;
                 1
@@ -251,6 +258,20 @@ impl Batcher {
             };
             in_flight.spawn(sending.instrument(span));
         }
+    }
+
+    /// Waits until the tailnet has paid for its earlier entries. Returns false if a proposal
+    /// from `queued_at` expires meanwhile.
+    async fn wait_for_share(&self, share: &LogShare, queued_at: Instant) -> bool {
+        let debt = share.account(self.kind).debt();
+        if debt.is_zero() {
+            return true;
+        }
+        self.metrics.limit_hit(Limit::LogShare);
+        let paid_at = Instant::now() + debt;
+        let deadline = queued_at + QUEUE_WAIT_MAX;
+        sleep_until(paid_at.min(deadline)).await;
+        paid_at <= deadline
     }
 
     fn is_pipelined(&self, first: &QueuedProposal) -> bool {

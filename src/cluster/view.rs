@@ -3,8 +3,11 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use hydrascale_net::cpu_share::CpuShare;
 use hydrascale_state::{Change, State};
 use tokio::sync::{broadcast, watch};
+
+use crate::proposals::log_share::LogShare;
 
 /// Number of applied batches that a slow subscriber may lag before it must start again from the
 /// full state: a few seconds of a registration storm.
@@ -40,12 +43,14 @@ impl AppliedChange {
     }
 }
 
-/// Newest state of a tailnet on this replica.
+/// Newest state of a tailnet on this replica, and the shares that all of its handles have together.
 pub(super) struct View {
     published: ArcSwap<Published>,
     changes: broadcast::Sender<Arc<Applied>>,
     /// Index up to which all tailnets are published.
     pub(super) applied: watch::Receiver<u64>,
+    pub(super) cpu: CpuShare,
+    pub(super) log_share: Arc<LogShare>,
 }
 
 struct Published {
@@ -59,6 +64,8 @@ impl View {
     pub(super) fn new(state: Arc<State>, applied: watch::Receiver<u64>) -> Self {
         let index = *applied.borrow();
         Self {
+            cpu: if state.is_first() { CpuShare::default() } else { CpuShare::limited() },
+            log_share: Arc::default(),
             published: ArcSwap::from_pointee(Published { index, changed: index, state }),
             changes: broadcast::channel(CHANGES_KEPT).0,
             applied,
