@@ -32,9 +32,10 @@ const IN_FLIGHT_MAX: usize = 256;
 
 /// Starts the route approval task; it acts only while this replica leads.
 pub fn spawn_route_approval(cluster: Cluster, tasks: &mut JoinSet<()>) {
-    tasks.spawn(async move {
+    let cpu = cluster.cpu().clone();
+    tasks.spawn(cpu.run(async move {
         cluster.while_leading("route_approval", || RouteApprover::new(cluster.clone()).run()).await;
-    });
+    }));
 }
 
 struct RouteApprover {

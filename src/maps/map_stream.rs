@@ -134,13 +134,13 @@ impl MapStreams {
             Arc::clone(&c2n),
             metrics.clone(),
         );
-        tasks.spawn(async move {
+        tasks.spawn(cluster.cpu().run(async move {
             tokio::select! {
                 biased;
                 () = retired => {}
                 () = recorder.run() => {}
             }
-        });
+        }));
         let cpu = cluster.cpu().clone();
         let context = StreamContext {
             c2n,

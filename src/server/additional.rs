@@ -12,7 +12,6 @@ use hydrascale_api::OpenRoutes;
 use hydrascale_cluster::{Applied, AppliedChange, Cluster};
 use hydrascale_config::{Config, ServiceConfig};
 use hydrascale_control::ControlLease;
-use hydrascale_net::blocking::spawn_blocking;
 use hydrascale_net::tasks::{Tasks, joined};
 use hydrascale_proto::state::v1::TailnetEntry;
 use hydrascale_runtime::timers::ticks;
@@ -159,7 +158,7 @@ impl AdditionalTailnets {
         }
         let config = file.of_additional_tailnet(entry);
         let retired = CancellationToken::new();
-        let services = self.spawn_services(id, config.clone(), retired.clone());
+        let services = self.spawn_services(self.cluster.open(id)?, config.clone(), retired.clone());
         let new = Running {
             services: services.clone(),
             file,
@@ -172,29 +171,24 @@ impl AdditionalTailnets {
         Some(services)
     }
 
-    /// Starts the services on a blocking thread. Their tasks run until `retired` is cancelled.
+    /// Starts the services on a thread of the tailnet. Their tasks run until `retired` is cancelled.
     fn spawn_services(
         &self,
-        id: TailnetId,
+        cluster: Cluster,
         config: ServiceConfig,
         retired: CancellationToken,
     ) -> Starting {
         let shared = Arc::clone(&self.shared);
         let failed = Arc::clone(&self.failed);
-        let first = self.cluster.clone();
-        let starting = spawn_blocking(move || {
+        let cpu = cluster.cpu().clone();
+        let starting = cpu.spawn(move || {
             let mut tasks = JoinSet::new();
-            let services = TailnetServices::start(
-                shared,
-                first.open(id)?,
-                config,
-                retired.clone(),
-                &mut tasks,
-            );
+            let services =
+                TailnetServices::start(shared, cluster, config, retired.clone(), &mut tasks);
             supervise(&services, Tasks::new("an additional tailnet", tasks), retired, failed);
-            Some(services)
+            services
         });
-        starting.map(|result| joined(result).flatten()).boxed().shared()
+        starting.map(joined).boxed().shared()
     }
 
     /// Follows the changes and the leadership. Returns only after a fault.

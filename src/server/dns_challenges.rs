@@ -38,7 +38,8 @@ pub(super) fn spawn(
         Arc::new(Publisher::new(cluster.clone(), &funnel.base_domain, provider(config)));
     if let Some(provider) = provider(config) {
         let metrics = publisher.metrics().clone();
-        tasks.spawn(FunnelPublisher::new(cluster.clone(), funnel, provider, metrics).run());
+        let publishing = FunnelPublisher::new(cluster.clone(), funnel, provider, metrics).run();
+        tasks.spawn(cluster.cpu().run(publishing));
     }
     let cleanup = Arc::clone(&publisher);
     tasks.spawn(async move { cleanup.run_cleanup(now).await });

@@ -16,6 +16,7 @@ mod extra_records;
 mod listeners;
 mod metrics;
 mod outage_record;
+mod own_threads;
 mod policy_file;
 mod reachability;
 mod relay;

@@ -19,8 +19,8 @@ use hydrascale_webhooks::{Delivery, Destinations, WebhookMetrics, WebhookOptions
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::dns_challenges;
 use super::reload::Reloader;
+use super::{dns_challenges, own_threads};
 use crate::metrics::http::HttpMetrics;
 
 /// What the tailnets of a replica have in common.
@@ -99,7 +99,7 @@ impl TailnetServices {
         let webhook_metrics = spawn_delivery(&cluster, webhooks.clone(), &options, tasks);
         spawn_probes(&cluster, reloader.select(|config| config.probes), &streams, tasks);
         spawn_route_approval(cluster.clone(), tasks);
-        tasks.spawn(run_jobs(cluster.clone(), shared.config.clone()));
+        tasks.spawn(cluster.cpu().run(run_jobs(cluster.clone(), shared.config.clone())));
         let scim_providers = reloader.select(|config| scim::Providers::new(&config.oidc));
         let policy_mode = reloader.select(|config| config.policy_mode);
         tasks.spawn(follow_config(cluster.clone(), shared.config.clone(), reloader));
@@ -163,9 +163,16 @@ impl TailnetServices {
             has_sso: Arc::new(move || sso.is_on()),
         };
         let scim = scim::router(url, self.scim_providers.clone(), cluster, &shared.scim_metrics);
-        let api_routes = hydrascale_api::router(api.clone());
-        let routes =
+        let mut api_routes = hydrascale_api::router(api.clone());
+        if cluster.is_first() {
+            // Its other routes include the health checks.
+            api_routes = own_threads::of_first(api_routes, cluster);
+        }
+        let mut routes =
             self.sso.extend(pages).merge(api_routes.clone()).merge(console.router()).merge(scim);
+        if !cluster.is_first() {
+            routes = own_threads::of_additional(routes, cluster);
+        }
         Http { api, api_routes, routes: shared.http_metrics.observe(routes) }
     }
 }
@@ -223,7 +230,7 @@ fn spawn_sso(
 ) -> Arc<Sso> {
     let ControlOptions { server_url, clock, noise_key, .. } = options.clone();
     let sso = Arc::new(Sso::new(cluster.clone(), config, server_url, clock, noise_key));
-    tasks.spawn(Arc::clone(&sso).run());
+    tasks.spawn(cluster.cpu().run(Arc::clone(&sso).run()));
     sso
 }
 
@@ -236,7 +243,7 @@ fn spawn_delivery(
     let ControlOptions { server_url, base_domain, clock, .. } = options.clone();
     let delivery = Delivery::new(cluster.clone(), webhooks, server_url, base_domain, clock);
     let metrics = delivery.metrics().clone();
-    tasks.spawn(delivery.run());
+    tasks.spawn(cluster.cpu().run(delivery.run()));
     metrics
 }
 
@@ -249,9 +256,10 @@ fn spawn_probes(
 ) {
     let cluster = cluster.clone();
     let c2n = Arc::clone(streams.c2n());
-    tasks.spawn(ServiceReporter { cluster: cluster.clone(), c2n: Arc::clone(&c2n) }.run());
+    let cpu = cluster.cpu().clone();
+    tasks.spawn(cpu.run(ServiceReporter { cluster: cluster.clone(), c2n: Arc::clone(&c2n) }.run()));
     let streams = streams.clone();
-    tasks.spawn(config.run(move |config| {
+    tasks.spawn(cpu.run(config.run(move |config| {
         let of_leader =
             Prober { cluster: cluster.clone(), c2n: Arc::clone(&c2n), config: *config }.run();
         let local = streams.local_prober().run(config.enabled);
@@ -261,5 +269,5 @@ fn spawn_probes(
                 () = local => {}
             }
         }
-    }));
+    })));
 }

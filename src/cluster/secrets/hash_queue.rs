@@ -9,7 +9,7 @@ use tokio::task::JoinError;
 use tokio::time::{Instant, sleep_until};
 
 /// Pause after a wrong secret, as a multiple of the time of its check. Wrong secrets thus use at
-/// most a fifth of one core.
+/// most a fifth of one core in each tailnet with imported credentials.
 const PAUSE_FACTOR: u32 = 4;
 
 /// Queue that runs one check at a time.

@@ -39,7 +39,7 @@ impl Cluster {
     }
 
     async fn store_fast_hash(&self, secret: &SecretText) -> Result<(), ProposeError> {
-        let queue = &self.inner.replica.hash_queue;
+        let queue = &self.inner.hash_queue;
         let _lock = queue.lock_credential(secret.prefix()).await;
         let state = self.state();
         let Some((imported, pepper)) = state.unverified_hash(secret).zip(state.secret_pepper())

@@ -13,6 +13,7 @@ use hydrascale_cluster::{Attempt, AuditEvent, Cluster};
 use hydrascale_config::{OidcConfig, ProviderConfig};
 use hydrascale_net::acceptor::{Connection, tenant_of};
 use hydrascale_net::client_address::{ClientAddress, report_refusal};
+use hydrascale_net::cpu_share::is_on_own_threads;
 use hydrascale_net::reloadable::Reloadable;
 use serde_json::{Map, Value};
 use tokio::runtime::Handle;
@@ -149,7 +150,7 @@ impl Service {
         connection.permit.authenticate_while(tenant, actor, move || Instant::now() < deadline);
     }
 
-    /// Runs a request on a blocking thread: a large group or a search would delay map streams.
+    /// Runs a request off the runtime's workers: a large group or a search would delay map streams.
     async fn run(
         self: &Arc<Self>,
         provider: &Provider,
@@ -166,6 +167,10 @@ impl Service {
         let permit = timeout_at(deadline, permit).await.map_err(late)?;
         let service = Arc::clone(self);
         let provider = Arc::clone(&provider.config);
+        if is_on_own_threads() {
+            let routed = Box::pin(self.route(provider, &path, request, event));
+            return timeout_at(deadline, routed).await.map_err(late)?;
+        }
         // The thread ends when this future is dropped, so that it cannot delay a shutdown.
         let stop = CancellationToken::new();
         let _guard = stop.clone().drop_guard();

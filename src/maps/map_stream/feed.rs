@@ -104,7 +104,7 @@ impl Feed {
             clock,
             metrics: metrics.headscale.clone(),
         };
-        tasks.spawn(batcher.run(changes, config.subscribe()));
+        tasks.spawn(cluster.cpu().run(batcher.run(changes, config.subscribe())));
         let (sender, service) = watch::channel(ServiceState::Normal);
         tasks.spawn(watch_cluster(cluster.clone(), sender));
         tasks.spawn(wake_on_change(service.clone(), Arc::clone(&subscribers)));
