@@ -2,6 +2,7 @@
 
 mod administrators;
 pub(crate) mod commands;
+mod connections;
 mod go_client;
 mod import;
 mod isolation;
@@ -33,6 +34,7 @@ pub(crate) fn group() -> Group {
             "two tailnets with equal addresses and routes stay apart over a kill and a restore" => isolation::equal_addresses,
             "the settings of an additional tailnet take effect, within the operator's limits" => settings::take_effect,
             "a removed device is offered to no other tailnet until someone logs it in" => removed::current_client,
+            "connections become anonymous when their key is deleted or their tailnet suspended" => connections::lose_their_standing,
             "a system policy requires a tailnet" => logins::required_tailnet,
             "a second database of headscale becomes an additional tailnet, and its clients move" => import::second_database,
         })

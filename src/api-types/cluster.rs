@@ -17,7 +17,9 @@ use crate::schema::Time;
 use crate::{Empty, Endpoint, File, NoBody};
 
 pub use self::history::{ClusterHistory, HistoryEvent, HistorySample, ReplicaSample};
-pub use self::status::{AnnouncedStatus, ClusterReport, MemberReport, UpgradePhase, UpgradeStatus};
+pub use self::status::{
+    AnnouncedStatus, ClusterReport, MemberReport, TailnetUsage, UpgradePhase, UpgradeStatus,
+};
 
 pub const GET_CLUSTER_STATUS: Endpoint<NoBody, ClusterReport> =
     Endpoint::v1(Get, "/cluster/status", Read(Cluster), "cluster.status")

@@ -76,6 +76,8 @@ struct ClusterStatus {
     notices: Vec<String>,
     /// Keys of the configuration file whose values were replaced through the API.
     overridden_keys: Option<Vec<String>>,
+    /// For each resource of the responding replica, the additional tailnet that uses the most.
+    busiest_tailnets: Option<Vec<cluster::TailnetUsage>>,
 }
 
 /// Condition that needs an operator's attention.

@@ -17,7 +17,7 @@ use super::consensus::Consensus;
 use super::error::{ProposeError, ReadError};
 use super::handle::Cluster;
 use super::machine::Machine;
-use super::view::Applied;
+use super::view::{Applied, View};
 
 /// Maximum number of entries of all additional tailnets in flight. Each tailnet has a limited number
 /// of entries waiting for one of these places, so tailnets take turns.
@@ -70,6 +70,12 @@ impl Cluster {
             || broadcast::channel(1).1,
             |additional| additional.machine.subscribe_additional(),
         )
+    }
+
+    /// Returns the views of the additional tailnets that have a handle.
+    pub(super) fn additional_views(&self) -> Vec<(TailnetId, Arc<View>)> {
+        let additional = self.inner.additional.as_ref();
+        additional.map(|additional| additional.machine.views()).unwrap_or_default()
     }
 
     /// Proposes a `Tick` in each additional tailnet whose deadline has passed. Returns false if one

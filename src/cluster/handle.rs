@@ -34,6 +34,7 @@ use super::view::{Applied, View};
 use crate::audit::queue::AuditQueues;
 use crate::lifecycle::catch_up::CaughtUp;
 use crate::proposals::change_rate::ChangeRate;
+use crate::report::busiest::Busiest;
 use crate::report::history::History;
 use crate::report::join_settings::JoinSettings;
 use crate::secrets::hash_queue::HashQueue;
@@ -78,6 +79,7 @@ pub(super) struct ThisReplica {
     pub(super) join_settings: OnceLock<JoinSettings>,
     own_config: Reloadable<pb::ConfigSummary>,
     relay_warnings: Reloadable<Vec<Finding>>,
+    pub(super) busiest_at_listeners: Reloadable<Vec<Busiest>>,
     alternatives: Reloadable<Option<Alternatives>>,
     pub(super) conflicts: Conflicts,
     /// Term in which this replica leads.
@@ -135,6 +137,7 @@ impl Cluster {
             join_settings: OnceLock::new(),
             own_config: Reloadable::default(),
             relay_warnings: Reloadable::default(),
+            busiest_at_listeners: Reloadable::default(),
             alternatives: Reloadable::default(),
             conflicts: Conflicts::default(),
             leadership: Reloadable::default(),

@@ -58,6 +58,7 @@ pub use self::machine::Machine;
 pub use self::metrics::{ClusterMetrics, Limit};
 pub use self::paths::{PathLinks, PathReports, PathStreamGuard, SessionStart};
 pub use self::report::alarms::{Alarm, alarm_findings};
+pub use self::report::busiest::Busiest;
 pub use self::report::health::describe_offset;
 pub use self::report::history::History;
 pub use self::report::join_settings::JoinSettings;

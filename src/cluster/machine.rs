@@ -92,6 +92,11 @@ impl Machine {
         Some(view)
     }
 
+    pub(super) fn views(&self) -> Vec<(TailnetId, Arc<View>)> {
+        let views = self.additional.lock();
+        views.iter().filter_map(|(id, view)| Some((*id, view.upgrade()?))).collect()
+    }
+
     /// Runs `apply`, and charges its time to an additional tailnet that can propose at this replica.
     fn measure<T>(
         &self,

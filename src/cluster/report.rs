@@ -2,6 +2,7 @@
 //! announced.
 
 pub(crate) mod alarms;
+pub(crate) mod busiest;
 pub(crate) mod config;
 pub(crate) mod health;
 pub(crate) mod history;
@@ -67,6 +68,7 @@ impl Cluster {
             report.add_findings(configs.not_in_force(in_force));
         }
         report.add_findings(self.relay_warnings().get().iter().cloned());
+        report.busiest_tailnets = self.busiest_tailnets();
         report.notices = configs.notices();
         report.notices.extend(self.join_notices());
         report

@@ -6,6 +6,7 @@
 use hydrascale_admin::{MemberStatus, Status};
 use hydrascale_types::{Finding, FindingCode, RegionId, ReplicaId};
 use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
 
 /// Cluster status with the progress of an upgrade and warnings for operators.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +26,20 @@ pub struct ClusterReport {
     /// Keys of the configuration file whose values were replaced through the API.
     #[serde(rename = "overriddenKeys", skip_serializing_if = "Vec::is_empty")]
     pub overridden_keys: Vec<String>,
+    /// For each resource of the responding replica, the additional tailnet that uses the most.
+    #[serde(rename = "busiestTailnets", skip_serializing_if = "Vec::is_empty")]
+    pub busiest_tailnets: Vec<TailnetUsage>,
+}
+
+/// Use of one resource by an additional tailnet.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct TailnetUsage {
+    /// `cpu_percent`, `log_percent`, `connections` or `relay_connections`. Later versions add more.
+    pub resource: String,
+    /// Name of the tailnet.
+    pub tailnet: String,
+    /// Amount, in the unit of the resource.
+    pub usage: u64,
 }
 
 impl ClusterReport {

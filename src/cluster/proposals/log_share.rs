@@ -34,6 +34,11 @@ impl LogShare {
         account.measure(apply)
     }
 
+    /// Returns the fraction of the recent time that the tailnet's entries have taken.
+    pub(crate) fn load(&self) -> f64 {
+        self.administration.load() + self.registrations.load() + self.reports.load()
+    }
+
     pub(crate) const fn account(&self, queue: Queue) -> &Account {
         match queue {
             Queue::Admin => &self.administration,

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use hydrascale_budget::{Budget, Limits};
-use hydrascale_cluster::Cluster;
+use hydrascale_cluster::{Busiest, Cluster};
 use hydrascale_config::ProxyProtocolConfig;
 use hydrascale_net::acceptor::Acceptor;
 use hydrascale_net::proxy_protocol::ProxySenders;
 use hydrascale_runtime::timers::next_tick;
+use hydrascale_types::TailnetId;
 
 use crate::reload::Reloader;
 
@@ -42,16 +43,24 @@ impl Acceptors {
     }
 
     /// Returns the task that makes connections anonymous whose credentials are no longer valid. The
-    /// relay closes such connections itself.
+    /// relay closes such connections itself. The task also reports the tailnets with the most connections.
     pub(crate) fn watch(&self, cluster: Cluster) -> impl Future<Output = ()> + use<> {
         let client = self.client.budget.clone();
+        let relay = self.relay.budget.clone();
         async move {
             let mut checked = 0;
             loop {
                 next_tick(RECHECK_INTERVAL).await;
                 let index = cluster.applied_index();
                 client.recheck(std::mem::replace(&mut checked, index) != index);
+                let found = [busiest("connections", &client), busiest("relay_connections", &relay)];
+                cluster.set_busiest_at_listeners(found.into_iter().flatten().collect());
             }
         }
     }
+}
+
+fn busiest(resource: &'static str, budget: &Budget) -> Option<Busiest> {
+    let (tenant, count) = budget.largest_tenant()?;
+    Some(Busiest { resource, tailnet: TailnetId(tenant), usage: count as u64 })
 }

@@ -1,7 +1,7 @@
 //! `cluster status`: the state of the cluster in a few lines, and a table of its members.
 
 use anyhow::ensure;
-use hydrascale_api_types::cluster::{ClusterReport, MemberReport, UpgradePhase};
+use hydrascale_api_types::cluster::{ClusterReport, MemberReport, TailnetUsage, UpgradePhase};
 use hydrascale_types::ReplicaId;
 
 use super::{follow, keys, members, upgrade};
@@ -17,6 +17,9 @@ pub(super) async fn status(context: &mut Context<'_, '_>) -> anyhow::Result<()> 
     if report.upgrade.phase != UpgradePhase::Finished {
         text.push('\n');
         text.push_str(&upgrade::describe(&report.upgrade));
+    }
+    for TailnetUsage { resource, tailnet, usage } in &report.busiest_tailnets {
+        text.push_str(&format!("\nBusiest tailnet by {resource}: {tailnet} ({usage})"));
     }
     for notice in &report.notices {
         text.push_str("\nNotice: ");
