@@ -2,7 +2,8 @@
 //! handler.
 //!
 //! The task drives the connection and all its requests, so that a lost connection ends them at
-//! once: a map stream, a waiting login, an outdated report.
+//! once: a map stream, a waiting login, an outdated report. A request to an additional tailnet is
+//! polled on that tailnet's threads, but still belongs to this task.
 
 pub(crate) mod keep_alive;
 pub(crate) mod wakeups;
@@ -301,7 +302,7 @@ async fn respond_to(
             (status, event)
         }
         Answer::Stream(stream) => {
-            let stream = stream.run(respond).map(|()| Event::Answered);
+            let stream = stream.cpu().run(stream.run(respond)).map(|()| Event::Answered);
             (StatusCode::OK, Event::Stream(Box::pin(stream)))
         }
     };
@@ -351,6 +352,24 @@ async fn answer(
             Err(reply) => return Answer::Complete(reply),
         }
     };
+    let cpu = session.control.cluster().cpu();
+    if cpu.is_limited() {
+        let session = Arc::clone(session);
+        let head = head.clone();
+        let work = async move { call_handler(&session, route, &head, None, body).await };
+        return cpu.run(work.boxed()).await;
+    }
+    call_handler(session, route, head, tailnet, body).await
+}
+
+/// `tailnet` is the name in the path, for the handlers that have yet to choose the tailnet.
+async fn call_handler(
+    session: &Arc<Session>,
+    route: Route,
+    head: &request::Parts,
+    tailnet: Option<&str>,
+    body: RecvStream,
+) -> Answer {
     let reply = match route {
         Route::Register | Route::Map if session.peer.capver < OLDEST_SERVED_CAPVER => {
             Box::pin(old_clients::refuse_unsupported(session, body)).await

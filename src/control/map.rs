@@ -15,10 +15,12 @@ use std::sync::Arc;
 
 use axum::http::{Response, StatusCode};
 use bytes::Bytes;
+use futures::FutureExt;
 use h2::RecvStream;
 use h2::server::SendResponse;
 use hydrascale_cluster::PathStreamGuard;
 use hydrascale_maps::map_stream::{MapKind, StreamEnd, StreamRequest};
+use hydrascale_net::cpu_share::CpuShare;
 use hydrascale_netmap::{Encoding, encode, unknown_node_message};
 use hydrascale_state::lock::UpdateHash;
 use hydrascale_state::{Processes, State};
@@ -43,6 +45,11 @@ pub(super) struct Stream {
 }
 
 impl Stream {
+    /// Returns the threads on which the stream must run.
+    pub(super) fn cpu(&self) -> CpuShare {
+        self.session.control.cluster().cpu().clone()
+    }
+
     /// Sends frames until the client, a newer stream of the node or this replica ends the stream.
     pub(super) async fn run(self, mut respond: SendResponse<Bytes>) {
         let span = tracing::info_span!(
@@ -111,7 +118,21 @@ pub(super) async fn handle(
     let body = session.read_body(body).await?;
     let request: MapRequest = decode(&body)?;
     let refuse = |reply| log_out_if_unknown(session, &request, reply);
-    let session = &session.for_map(tailnet, request.node_key).await.map_err(refuse)?;
+    let session = session.for_map(tailnet, request.node_key).await.map_err(refuse)?;
+    let cpu = session.control.cluster().cpu().clone();
+    if cpu.is_limited() {
+        let work = async move { handle_in_tailnet(&session, &request, &body).await };
+        return cpu.run(work.boxed()).await;
+    }
+    handle_in_tailnet(&session, &request, &body).await
+}
+
+async fn handle_in_tailnet(
+    session: &Arc<Session>,
+    request: &MapRequest,
+    body: &[u8],
+) -> Result<Option<Stream>, Reply> {
+    let refuse = |reply| log_out_if_unknown(session, request, reply);
     let node = session.authenticate(&request.node_key).await.map_err(refuse)?;
     let is_report = !request.stream && request.omit_peers;
     if is_report {
@@ -121,7 +142,7 @@ pub(super) async fn handle(
     }
     let cluster = session.control.cluster();
     let guard = request.stream.then(|| cluster.paths().begin_stream(&node, session.start));
-    let report = Report { session, request: &request, body: &body, is_separate: is_report };
+    let report = Report { session, request, body, is_separate: is_report };
     let has_sent_paths = report.send_paths(&node);
     // Without a barrier, a lagging replica compares the rest of the report with outdated values,
     // and stamps it as older than the node's move to this replica.
@@ -131,7 +152,7 @@ pub(super) async fn handle(
     };
     let stale = !has_barrier && !wait_for_read_barrier(session).await?;
     // A report is accepted at any time: open streams need the paths in it.
-    if !is_report && !continues_stream(session, node.id, &request) {
+    if !is_report && !continues_stream(session, node.id, request) {
         session.refuse_if_too_stale()?;
     }
     // The node was deleted or got another key before this request, according to a newer state.
@@ -149,7 +170,7 @@ pub(super) async fn handle(
     }
     let request = StreamRequest {
         node_id: node.id,
-        kind: map_kind(session, &found, &request, stale)?,
+        kind: map_kind(session, &found, request, stale)?,
         zstd: request.compress == "zstd",
         capver: session.peer.capver,
         release: request

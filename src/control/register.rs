@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use bytes::Bytes;
+use futures::FutureExt;
 use h2::RecvStream;
 use hydrascale_cluster::ProposeError;
 use hydrascale_proto::state::v1 as pb;
@@ -107,6 +108,7 @@ async fn read(session: &Arc<Session>, body: RecvStream) -> Result<Registration, 
 }
 
 /// Registration request of one client.
+#[derive(Clone)]
 struct Registration {
     session: Arc<Session>,
     /// The request without its Hostinfo.
@@ -146,6 +148,15 @@ impl Registration {
             )));
         }
         self.session = session;
+        let cpu = self.session.control.cluster().cpu();
+        if cpu.is_limited() {
+            let this = self.clone();
+            return cpu.run(async move { this.run_in_tailnet().await }.boxed()).await;
+        }
+        self.run_in_tailnet().await
+    }
+
+    async fn run_in_tailnet(&self) -> Result<RegisterResponse, Reply> {
         let response = self.take_step().await?;
         self.complete_lock(response).await
     }
