@@ -81,7 +81,7 @@ impl Cluster {
     /// Proposes a `Tick` in each additional tailnet whose deadline has passed. Returns false if one
     /// fails; the next call repeats it.
     pub(super) async fn tick_additional(&self) -> bool {
-        let due = Vec::from_iter(self.tailnets().due(self.now()));
+        let due = Vec::from_iter(self.tailnets().due(self.now()).filter(|id| self.may_tick(*id)));
         let op = Some(pb::Tick {}.into());
         let tick = Bytes::from(pb::Command { op }.encode_to_vec());
         let logs = Vec::from_iter(due.into_iter().filter_map(|id| self.log_of(id)));
@@ -92,6 +92,13 @@ impl Cluster {
             }
         }
         true
+    }
+
+    /// Returns false while the ticks of a tailnet have used more than their share of the log.
+    fn may_tick(&self, id: TailnetId) -> bool {
+        let additional = self.inner.additional.as_ref();
+        let view = additional.and_then(|additional| additional.machine.open_view(id));
+        view.is_none_or(|view| view.log_share.ticks.debt().is_zero())
     }
 
     fn log_of(&self, id: TailnetId) -> Option<TailnetLog> {

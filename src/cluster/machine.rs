@@ -92,6 +92,11 @@ impl Machine {
         Some(view)
     }
 
+    /// Returns the view of an additional tailnet if that has a handle.
+    pub(super) fn open_view(&self, id: TailnetId) -> Option<Arc<View>> {
+        self.additional.lock().get(&id).and_then(Weak::upgrade)
+    }
+
     pub(super) fn views(&self) -> Vec<(TailnetId, Arc<View>)> {
         let views = self.additional.lock();
         views.iter().filter_map(|(id, view)| Some((*id, view.upgrade()?))).collect()
@@ -105,9 +110,8 @@ impl Machine {
         bytes: usize,
         apply: impl FnOnce() -> T,
     ) -> T {
-        let view = self.additional.lock().get(&id).and_then(Weak::upgrade);
         // A simulation has no limits, because it must not depend on real time.
-        match view.filter(|view| view.cpu.is_limited()) {
+        match self.open_view(id).filter(|view| view.cpu.is_limited()) {
             Some(view) => view.log_share.measure(command, bytes, apply),
             None => apply(),
         }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hydrascale_net::cpu_share::Account;
 use hydrascale_net::tasks::joined;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
@@ -247,12 +248,14 @@ impl Batcher {
             let batch = self.collect_batch(first);
             let consensus = Arc::clone(&consensus);
             let metrics = self.metrics.clone();
+            let share = Arc::clone(&share);
+            let kind = self.kind;
             let span = span_of(&batch);
             let sent_at = Instant::now();
             self.sent_at = sent_at;
             let sending = async move {
                 let size = batch.len();
-                send(&*consensus, batch, &metrics).await;
+                send(&*consensus, batch, share.account(kind), &metrics).await;
                 drop(slot);
                 Commit { size, time: sent_at.elapsed() }
             };
@@ -394,7 +397,12 @@ fn span_of(batch: &[QueuedProposal]) -> Span {
 
 /// Sends a batch. The operations that an entry had no budget for follow in another entry, which
 /// queues behind the entries of other tailnets.
-async fn send(consensus: &dyn Consensus, batch: Vec<QueuedProposal>, metrics: &ClusterMetrics) {
+async fn send(
+    consensus: &dyn Consensus,
+    batch: Vec<QueuedProposal>,
+    account: &Account,
+    metrics: &ClusterMetrics,
+) {
     let (mut ops, mut answers): (Vec<Op>, Vec<_>) =
         batch.into_iter().map(|queued| (queued.op, queued.done)).unzip();
     while !ops.is_empty() {
@@ -416,6 +424,10 @@ async fn send(consensus: &dyn Consensus, batch: Vec<QueuedProposal>, metrics: &C
             metrics.command_ended(inner_op(&op).name(), result.as_ref().err());
             // The caller may have stopped waiting.
             let _ = answer.send(result);
+        }
+        if !ops.is_empty() && !account.debt().is_zero() {
+            metrics.limit_hit(Limit::LogShare);
+            sleep(account.debt()).await;
         }
     }
 }

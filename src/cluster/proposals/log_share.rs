@@ -19,6 +19,8 @@ pub(crate) struct LogShare {
     administration: Account,
     registrations: Account,
     reports: Account,
+    /// The leader's ticks, which continue large jobs.
+    pub(crate) ticks: Account,
 }
 
 impl LogShare {
@@ -29,14 +31,18 @@ impl LogShare {
         bytes: usize,
         apply: impl FnOnce() -> T,
     ) -> T {
-        let account = self.account(queue_of(command));
+        let account = match matches!(command.op, Some(Op::Tick(_))) {
+            true => &self.ticks,
+            false => self.account(queue_of(command)),
+        };
         account.charge(Duration::from_nanos(bytes as u64 * NANOS_PER_BYTE));
         account.measure(apply)
     }
 
     /// Returns the fraction of the recent time that the tailnet's entries have taken.
     pub(crate) fn load(&self) -> f64 {
-        self.administration.load() + self.registrations.load() + self.reports.load()
+        let accounts = [&self.administration, &self.registrations, &self.reports, &self.ticks];
+        accounts.into_iter().map(Account::load).sum()
     }
 
     pub(crate) const fn account(&self, queue: Queue) -> &Account {
