@@ -123,3 +123,16 @@ async fn ordinary_administration_leaves_no_finding() {
         assert_eq!(status(&tailnet).await["findings"], json!([]), "after {method} {path}");
     }
 }
+
+#[tokio::test]
+async fn a_stored_grant_that_netmaps_leave_out_is_named() {
+    let mut tailnet = TestTailnet::new().await;
+    tailnet.node("alice", "laptop", &[]).await;
+    let app = json!({"example.com/big": ["x".repeat(100_000)]});
+    let policy = json!({"grants": [{"src": ["*"], "dst": vec!["alice@"; 1000], "app": app}]});
+    tailnet.propose(op::set_policy(&policy.to_string())).await;
+    for response in [status(&tailnet).await, tailnet.call("GET", "/policy", None).await.1] {
+        let warnings = response["warnings"].to_string();
+        assert!(warnings.contains("the netmap of node 1 leaves out grants[0]"), "{warnings}");
+    }
+}

@@ -84,3 +84,17 @@ fn a_filter_gets_the_new_range_of_a_host_that_still_contains_its_node() {
     assert_eq!(fresh.filters["base"].len(), 1);
     assert_eq!(followed.filters, fresh.filters);
 }
+
+#[test]
+fn a_removal_arrives_although_a_grant_is_too_large_for_the_netmap() {
+    let policy = serde_json::json!({"grants": [
+        {"src": ["*"], "dst": vec!["alice@"; 10_000], "app": {"a.test/b": ["x".repeat(500_000)]}},
+        {"src": ["autogroup:member"], "dst": ["alice@"], "ip": ["22"]},
+    ]});
+    let mut net = tailnet();
+    net.set_policy(&policy.to_string());
+    let (followed, _) = followed_and_fresh(&mut net, op::delete_node(2));
+    assert!(followed.peers.is_empty());
+    assert_eq!(followed.filters["base"].len(), 1);
+    assert_eq!(followed.filters["base"][0].src_ips, ["100.64.0.1", "fd7a:115c:a1e0::1"]);
+}

@@ -202,3 +202,15 @@ fn the_budgets_admit_a_company_of_100000_nodes() {
     let engine = Engine::of(&net.state);
     assert_eq!((engine.budget_warning(), engine.omissions()), (None, Vec::new()));
 }
+
+#[test]
+fn the_routers_of_a_destination_are_found_among_many_routes() {
+    let mut office = office();
+    office.nodes[2].subnets =
+        (0..=255).map(|n| format!("10.0.{n}.0/24").parse().unwrap()).collect();
+    office.nodes[2].exits = vec!["0.0.0.0/0".parse().unwrap(), "::/0".parse().unwrap()];
+    for (dst, is_routed) in [("10.0.7.9", true), ("10.0.0.0/8", true), ("10.1.0.0/16", false)] {
+        let policy = json!({"grants": [{"src": ["alice@"], "dst": [dst], "ip": ["22"]}]});
+        assert_eq!(stored(&office, policy).sees(NodeId(2), NodeId(3)), is_routed, "{dst}");
+    }
+}
