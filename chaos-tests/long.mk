@@ -13,6 +13,7 @@
 # make cli-targets    check that the command line compiles for macOS and Windows
 # make advisories     check the dependencies against RustSec's database; ADVISORY_DB=directory uses a clone of it
 # make simulate       run every command under 2,000 seeds of simulated faults
+# make search         grow each list and string of the inputs, and find those that cost too much
 # make properties     run the property tests RUNS times (30), each time with other generated cases
 # make planted        prove that the tests detect known bugs
 # make fuzz           fuzz every parser until it has had TIME seconds of CPU in all
@@ -25,7 +26,7 @@
 # make report         generate the report from the newest results; the long commands also do this
 
 .PHONY: release-check scenarios test-upgrade crash-loop audit-kills attack chaos-long steady soak test-packages advisories \
-  dist-arm64 test-processors cli-targets simulate properties planted fuzz reproducible frozen coverage fixtures report
+  dist-arm64 test-processors cli-targets simulate search properties planted fuzz reproducible frozen coverage fixtures report
 
 CRASH_ROUNDS ?= 200
 # End of the name of a directory of results, so that those of another executable do not count.
@@ -119,6 +120,12 @@ simulate: setup-build
 	@.ci/tools python
 	@$(STAGE) simulate-build $(SIMULATION) --no-run
 	@$(STAGE) simulate $(SIMULATE) chosen_seeds_of_the_$(TIER)
+
+# FILTER=text selects the cases whose names contain the text, LIST=1 prints their names, and VERBOSE=1 prints the cost of
+# each step. SEED=text chooses the random pairs. The limits are those of the build of the tests.
+search: test-build
+	@HYDRASCALE_SEARCH_FILTER="$(FILTER)" HYDRASCALE_SEARCH_LIST=$(LIST) HYDRASCALE_SEARCH_VERBOSE=$(VERBOSE) \
+	  HYDRASCALE_SEARCH_SEED=$(SEED) $(STAGE) search $(CARGO_TEST) --test search -- --ignored --nocapture
 
 # `make unit SEED=N` repeats a run.
 properties: test-build

@@ -1,0 +1,210 @@
+//! Replica in this process: the real state machine, API and map streams on an in-memory log.
+
+use std::cell::OnceCell;
+use std::future::pending;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, anyhow};
+use axum::Router;
+use axum::body::{Body, Bytes, to_bytes};
+use axum::http::Request;
+use data_encoding::BASE64;
+use hydrascale_api::{ApiState, router};
+use hydrascale_cluster::testing::{Start as _, Tailnet};
+use hydrascale_cluster::{Cluster, LocalControl, spawn_route_approval};
+use hydrascale_config::PolicyMode;
+use hydrascale_generator::reflect;
+use hydrascale_maps::map_stream::{FrameSink, MapKind, MapStreams, SinkError, StreamRequest};
+use hydrascale_netmap::NetmapConfig;
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::secret::{SecretKind, SecretText};
+use hydrascale_state::testing::PEPPER;
+use hydrascale_types::NodeId;
+use hydrascale_types::tailcfg::CURRENT_CAPVER;
+use hydrascale_webhooks::WebhookOptions;
+use prost_reflect::DynamicMessage;
+use serde_json::{Value, json};
+use tokio::runtime::Builder;
+use tokio::task::JoinSet;
+use tower::ServiceExt as _;
+
+use crate::meter::Cost;
+use crate::script::{Action, Step, decode};
+
+/// Secret of all API keys and OAuth clients.
+const SECRET: [u8; 32] = [1; 32];
+
+/// Response to a step, or the reason for its refusal.
+pub(crate) type Response = Result<Bytes>;
+
+pub(crate) struct Replica {
+    pub(crate) cluster: Cluster,
+    pub(crate) control: LocalControl,
+    api: ApiState,
+    local: OnceCell<Router>,
+    remote: OnceCell<Router>,
+    tasks: JoinSet<()>,
+    /// Number of keys that were generated.
+    keys: u64,
+    /// ID of the newest node or user.
+    newest_id: u64,
+}
+
+impl Replica {
+    /// Runs `work` with a new replica, on one thread whose clock advances only while it is idle.
+    pub(crate) fn run<T>(work: impl AsyncFnOnce(Self) -> T) -> T {
+        hydrascale_net::blocking::simulate(|| Duration::from_millis(1));
+        let runtime = Builder::new_current_thread().enable_all().start_paused(true).build();
+        runtime.expect("the runtime starts").block_on(async { work(Self::start().await).await })
+    }
+
+    async fn start() -> Self {
+        static WEBHOOKS: LazyLock<WebhookOptions> = LazyLock::new(WebhookOptions::for_tests);
+        let (cluster, control) = Tailnet::builder().start().await;
+        cluster.finalize_upgrade().await.expect("the only replica supports its own level");
+        let config = NetmapConfig::default().into();
+        let streams = MapStreams::new(cluster.clone(), config, cluster.clock());
+        let api = ApiState::remote(&cluster, &streams, PolicyMode::Database.into(), &WEBHOOKS);
+        let mut tasks = JoinSet::new();
+        spawn_route_approval(cluster.clone(), &mut tasks);
+        let (local, remote) = Default::default();
+        Self { cluster, control, api, local, remote, tasks, keys: 0, newest_id: 0 }
+    }
+
+    /// Performs one copy of a step. The cost does not include the encoding of the input.
+    pub(crate) async fn perform(&mut self, step: &Step, copy: usize) -> (Response, Cost) {
+        let value = self.fill(&step.value, copy);
+        let number = value.as_u64().unwrap_or_default();
+        let done = || Ok((Ok(Bytes::new()), Cost::default()));
+        let performed = match &step.action {
+            Action::Request { method, path, key } => {
+                let path = path.replace('#', &copy.to_string());
+                self.call(method, path, key.as_deref(), &value).await
+            }
+            Action::Command(name) => self.propose(name, value).await,
+            Action::Stream => {
+                self.open_stream(NodeId(number));
+                done()
+            }
+            Action::Wait => {
+                self.control.advance(Duration::from_secs(number));
+                done()
+            }
+        };
+        performed.unwrap_or_else(|error| (Err(error.context("cannot encode")), Cost::default()))
+    }
+
+    /// Replaces the variables that `samples/script.txt` describes.
+    fn fill(&mut self, value: &Value, copy: usize) -> Value {
+        let hash = |kind| BASE64.encode(&SecretText::with_prefix(kind, "", &SECRET).hash(&PEPPER));
+        let mut text = value
+            .to_string()
+            .replace('#', &copy.to_string())
+            .replace("$id", &self.newest_id.to_string())
+            .replace("$prefix", &format!("{:012x}", self.keys))
+            .replace("$apiHash", &hash(SecretKind::ApiKey))
+            .replace("$oauthHash", &hash(SecretKind::OauthClient));
+        while text.contains("$key") {
+            self.keys += 1;
+            let key = blake3::hash(&self.keys.to_le_bytes());
+            text = text.replacen("$key", &BASE64.encode(key.as_bytes()), 1);
+        }
+        decode(&text)
+    }
+
+    async fn call(
+        &self,
+        method: &str,
+        path: String,
+        key: Option<&str>,
+        value: &Value,
+    ) -> Result<(Response, Cost)> {
+        let mut request = request(method, path, value)?;
+        let routes = match key {
+            None => self.local.get_or_init(|| router(self.api.local())),
+            Some(prefix) => {
+                let secret = SecretText::with_prefix(SecretKind::ApiKey, prefix, &SECRET);
+                let header = format!("Bearer {}", *secret.expose()).parse()?;
+                request.headers_mut().insert("authorization", header);
+                self.remote.get_or_init(|| router(self.api.clone()))
+            }
+        };
+        let exchange = async {
+            let (head, body) = routes.clone().oneshot(request).await?.into_parts();
+            let bytes = to_bytes(body, usize::MAX).await?;
+            match head.status.is_success() {
+                true => Ok(bytes),
+                false => Err(anyhow!("{}", String::from_utf8_lossy(&bytes))),
+            }
+        };
+        Ok(Cost::of(exchange).await)
+    }
+
+    async fn propose(&mut self, name: &str, mut value: Value) -> Result<(Response, Cost)> {
+        if let Some(hostinfo) = value.get_mut("hostinfoJson").filter(|json| json.is_object()) {
+            *hostinfo = BASE64.encode(hostinfo.to_string().as_bytes()).into();
+        }
+        let message = DynamicMessage::deserialize(reflect::descriptor(), json!({ name: value }))?;
+        let op = reflect::to_op(&message);
+        let creates = matches!(op, Op::RegisterNode(_) | Op::CreateUser(_));
+        let (outcome, cost) = Cost::of(Box::pin(self.cluster.propose(op))).await;
+        if creates && let Ok(done) = &outcome {
+            self.newest_id = done.id;
+        }
+        Ok((outcome.map(|_| Bytes::new()).map_err(Into::into), cost))
+    }
+
+    fn open_stream(&mut self, node_id: NodeId) {
+        let request = StreamRequest {
+            node_id,
+            kind: MapKind::Stream,
+            zstd: true,
+            capver: CURRENT_CAPVER,
+            stale: false,
+            release: None,
+            process: 0,
+        };
+        let streams = self.api.streams.clone();
+        let state = self.cluster.state();
+        self.tasks.spawn(async move {
+            streams.serve(request, state, &mut Discard).await;
+        });
+    }
+}
+
+fn request(method: &str, mut path: String, value: &Value) -> Result<Request<Body>> {
+    for (name, text) in strings(&value["path"]) {
+        path = path.replace(&format!("{{{name}}}"), text);
+    }
+    let form = |part: &str| {
+        form_urlencoded::Serializer::new(String::new()).extend_pairs(strings(&value[part])).finish()
+    };
+    let mut request = Request::builder().method(method).uri(format!("{path}?{}", form("query")));
+    for (name, text) in strings(&value["header"]) {
+        request = request.header(name, text);
+    }
+    let (media_type, body) = match path.contains("/oauth/") {
+        true => ("application/x-www-form-urlencoded", form("body")),
+        false => ("application/json", value["body"].to_string()),
+    };
+    request.header("content-type", media_type).body(body.into()).context("invalid request")
+}
+
+fn strings(object: &Value) -> impl Iterator<Item = (&str, &str)> {
+    let members = object.as_object().into_iter().flatten();
+    members.filter_map(|(name, value)| Some((name.as_str(), value.as_str()?)))
+}
+
+/// Client that accepts every frame at once.
+struct Discard;
+
+impl FrameSink for Discard {
+    async fn send(&mut self, _: Bytes) -> Result<(), SinkError> {
+        Ok(())
+    }
+
+    async fn closed(&mut self) {
+        pending().await
+    }
+}
