@@ -24,8 +24,6 @@ use super::view::{Applied, View};
 const IN_FLIGHT_MAX: usize = 64;
 /// Maximum number of ticks that are proposed at once, because other entries wait behind them.
 const TICKS_MAX: usize = 64;
-/// Maximum number of a tailnet's reads in the queue that all tailnets share: an eighth of that queue.
-const READS_MAX: usize = 512;
 
 /// Part of the first tailnet's handle.
 pub(super) struct Additional {
@@ -106,7 +104,6 @@ impl Cluster {
             id,
             log: Arc::clone(&self.inner.consensus),
             turns: Arc::clone(&self.inner.additional.as_ref()?.turns),
-            reads: Semaphore::new(READS_MAX),
         })
     }
 }
@@ -117,7 +114,6 @@ struct TailnetLog {
     id: TailnetId,
     log: Arc<dyn Consensus>,
     turns: Arc<Semaphore>,
-    reads: Semaphore,
 }
 
 /// Replaces the refusal for a feature level, which is the only precondition that the log checks.
@@ -144,10 +140,7 @@ impl Consensus for TailnetLog {
     }
 
     fn read_index(&self) -> BoxFuture<'_, Result<u64, ReadError>> {
-        Box::pin(async move {
-            let _turn = self.reads.acquire().await;
-            self.log.read_index().await
-        })
+        self.log.read_index()
     }
 
     fn status(&self) -> Status {

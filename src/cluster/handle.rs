@@ -14,7 +14,7 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::{Outage, Scope, Status};
 use hydrascale_state::{MapStreamNo, State};
 use hydrascale_types::{Finding, NodeId, ReplicaId, Timestamp};
-use tokio::sync::broadcast;
+use tokio::sync::{Semaphore, broadcast};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -40,6 +40,12 @@ use crate::report::join_settings::JoinSettings;
 use crate::secrets::hash_queue::HashQueue;
 use crate::secrets::key_uses::KeyUses;
 
+/// Maximum number of an additional tailnet's reads in the queue that all tailnets share: an eighth of
+/// that queue. Further ones wait.
+const READS_MAX: usize = 512;
+/// The same for the first tailnet, which also reads for every request whose tailnet is unknown.
+const FIRST_READS_MAX: usize = 3072;
+
 /// Handle to one tailnet of the cluster, from this replica. Cloning is cheap. Only the handle of the
 /// first tailnet can administer the cluster, and open the handles of additional tailnets.
 #[derive(Clone)]
@@ -58,6 +64,7 @@ pub(super) struct Inner {
     pub(super) key_uses: Arc<KeyUses>,
     pub(super) hash_queue: HashQueue,
     change_rate: ChangeRate,
+    reads: Semaphore,
     soft: Arc<SoftState>,
     paths: Arc<PathReports>,
     policy: PolicyReader,
@@ -175,6 +182,7 @@ impl Cluster {
             soft: SoftState::spawn(proposals.clone(), Arc::clone(&view), replica.id, &mut tasks),
             audit_queues: AuditQueues::spawn(&proposals, &mut tasks),
             key_uses: KeyUses::spawn(proposals.clone(), &mut tasks),
+            reads: Semaphore::new(if additional.is_some() { FIRST_READS_MAX } else { READS_MAX }),
             consensus,
             view,
             additional,
@@ -292,6 +300,7 @@ impl Cluster {
     /// # Errors
     /// If no leader confirms the read in time.
     pub async fn linearizable(&self) -> Result<Arc<State>, ReadError> {
+        let _turn = self.inner.reads.acquire().await;
         let start = Instant::now();
         self.inner.consensus.read_index().await?;
         self.inner.replica.caught_up.confirm(start);
