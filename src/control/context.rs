@@ -52,6 +52,7 @@ struct Inner {
     refusal_limiter: LoginLimiter,
     unknown_refusal_limiter: LoginLimiter,
     frame_pacer: Arc<Pacer>,
+    large_body_turns: Arc<Semaphore>,
 }
 
 /// Part that all tailnets share.
@@ -128,6 +129,7 @@ impl Control {
             refusal_limiter: LoginLimiter::of_refused_clients(),
             unknown_refusal_limiter: LoginLimiter::of_refused_clients(),
             frame_pacer: Arc::default(),
+            large_body_turns: Arc::new(Semaphore::new(limits::TAILNET_LARGE_BODIES_MAX)),
             replica,
             cluster,
             streams,
@@ -264,6 +266,11 @@ impl Control {
 
     pub(super) fn large_bodies(&self) -> &Semaphore {
         &self.inner.replica.large_bodies
+    }
+
+    /// Returns the share of this tailnet in [`Self::large_bodies`].
+    pub(super) fn large_body_turns(&self) -> Arc<Semaphore> {
+        Arc::clone(&self.inner.large_body_turns)
     }
 
     pub(super) fn diversions(&self) -> &Diversions {

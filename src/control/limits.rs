@@ -64,6 +64,11 @@ pub const ANONYMOUS_LARGE_BODY_BYTES: usize = 16 * 1024;
 /// Maximum number of large bodies being read in all anonymous sessions, and again in all other
 /// sessions: at most 32 MiB each.
 pub const LARGE_BODIES_MAX: usize = 32;
+/// Number of these slots that the nodes of one additional tailnet can have; further bodies wait.
+pub const TAILNET_LARGE_BODIES_MAX: usize = 4;
+/// Time for which each KiB of such a body keeps its slot. A body is decoded on the runtime's workers,
+/// because it names its tailnet; at this rate, that takes about a tenth of a processor.
+pub const TAILNET_BODY_TIME_PER_KIB: Duration = Duration::from_micros(200);
 /// Time after which a session without requests gets a GOAWAY; the client reconnects for its next
 /// request.
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(600);

@@ -26,7 +26,7 @@ use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 use tokio::sync::futures::Notified;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::Span;
@@ -35,7 +35,7 @@ use super::context::{Control, ControlLease};
 use super::limits::{
     ANONYMOUS_BODY_BYTES_MAX, ANONYMOUS_LARGE_BODY_BYTES, BODIES_PER_SESSION_MAX, BODY_BYTES_MAX,
     BODY_TIMEOUT, LARGE_BODIES_MAX, LARGE_BODY_BYTES, LOGIN_BARRIER_AGE_MAX, LOGIN_RECHECK,
-    UNKNOWN_NODE_GRACE,
+    TAILNET_BODY_TIME_PER_KIB, UNKNOWN_NODE_GRACE,
 };
 use super::metrics::Limit;
 use super::reply::{Reply, shortened};
@@ -79,6 +79,8 @@ impl Deref for Session {
 /// Part of a session that does not depend on the tailnet.
 pub(super) struct Shared {
     pub(super) peer: Peer,
+    /// Context of the first tailnet, which knows all others.
+    first: Control,
     pub(super) start: SessionStart,
     /// True once this replica has applied everything that was committed before the session.
     has_caught_up: AtomicBool,
@@ -124,6 +126,7 @@ impl Session {
                 remote.addr = %peer.address,
             ),
             peer,
+            first: control.clone(),
             last_tailnet: Mutex::default(),
             key_rotation: Mutex::default(),
             progress: Progress::default(),
@@ -383,6 +386,7 @@ impl Session {
             (ANONYMOUS_LARGE_BODY_BYTES, self.control.anonymous_large_bodies())
         };
         let mut large_body_slot = None;
+        let mut tailnet_turn = None;
         let mut read = BytesMut::new();
         while let Some(chunk) = poll_fn(|cx| body.poll_data(cx)).await {
             let chunk = chunk.map_err(BodyError::Broken)?;
@@ -390,13 +394,27 @@ impl Session {
                 return Err(BodyError::TooLong(bytes_max));
             }
             if read.len() + chunk.len() > large_bytes && large_body_slot.is_none() {
+                tailnet_turn = Box::pin(self.wait_for_tailnet_turn()).await;
                 let slot = large_bodies.try_acquire();
                 large_body_slot = Some(slot.map_err(|_| BodyError::Busy)?);
             }
             read.extend_from_slice(&chunk);
             body.flow_control().release_capacity(chunk.len()).map_err(BodyError::Broken)?;
         }
+        if tailnet_turn.is_some() {
+            let kib = u32::try_from(read.len() / 1024).unwrap_or(u32::MAX);
+            Box::pin(sleep(TAILNET_BODY_TIME_PER_KIB * kib)).await;
+        }
         Ok(read.freeze())
+    }
+
+    /// Waits until the tailnet of the client's node may send a large body, whichever tailnet the
+    /// request names. Returns `None` at once unless that is an additional tailnet.
+    async fn wait_for_tailnet_turn(&self) -> Option<OwnedSemaphorePermit> {
+        let home = tailnet_with_access(&self.first, self.peer.machine_key);
+        let lease = self.first.open_tailnet(home.filter(|id| *id != TailnetId::FIRST)?).await?;
+        let turns = (*lease).as_ref().large_body_turns();
+        turns.acquire_owned().await.ok()
     }
 
     async fn acquire_body_slot(&self) -> Option<SemaphorePermit<'_>> {
