@@ -20,7 +20,7 @@ use hydrascale_types::TailnetId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::tailnet_services::{Shared, TailnetServices};
@@ -32,6 +32,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const LINGER: Duration = Duration::from_secs(75);
 /// Maximum number of tailnets that a new leader starts in one check.
 const STARTS_MAX: usize = 128;
+/// Time for which a DNS query waits for its tailnet to start. The name server has a limited number of
+/// queries in progress, for all tailnets together.
+const ZONE_TIMEOUT: Duration = Duration::from_secs(2);
 
 type Starting = future::Shared<BoxFuture<'static, Option<Arc<TailnetServices>>>>;
 
@@ -130,7 +133,8 @@ impl AdditionalTailnets {
             match entry.filter(|entry| entry.certificates && is_in_domain(name, &entry.base_domain))
             {
                 Some(entry) => {
-                    open(&weak, TailnetId(entry.id)).map(|services| Some(services?.zone())).boxed()
+                    let opening = timeout(ZONE_TIMEOUT, open(&weak, TailnetId(entry.id)));
+                    opening.map(|services| Some(services.ok()??.zone())).boxed()
                 }
                 None => std::future::ready(None).boxed(),
             }
