@@ -129,6 +129,7 @@ impl<'a> Counter<'a> {
             let dst = self.add_terms(std::slice::from_ref(located));
             self.add_links(src, dst, 1);
             self.cost.netmap_bytes += product([dst.ranges, ports.len(), ENTRY_BYTES]);
+            self.add_service_values(dst, ports.len());
         }
     }
 
@@ -139,6 +140,7 @@ impl<'a> Counter<'a> {
         self.add_links(src, dst, grant.ip.len());
         let ports = grant.ip.iter().map(|entry| entry.ports.len()).sum();
         self.cost.netmap_bytes += product([dst.ranges, ports, ENTRY_BYTES]);
+        self.add_service_values(dst, ports);
         // Each router is tested against the tags and the destinations.
         if !grant.via.is_empty() {
             self.cost.steps += product([grant.via.len() + src.terms + dst.terms, NODES]);
@@ -148,11 +150,17 @@ impl<'a> Counter<'a> {
             // Each destination gets a copy of the values.
             let bytes = caps_bytes(&grant.app);
             self.cost.bytes += 3 * bytes;
+            self.add_service_values(dst, bytes / ENTRY_BYTES);
             self.add_capabilities(src, dst, product([dst.terms, bytes]));
             for _ in companions(&grant.app) {
                 self.add_capabilities(dst, src, RULE_BYTES);
             }
         }
+    }
+
+    /// Counts ports or values, which the comparison of two plans reads once for each service.
+    fn add_service_values(&mut self, dst: Extent, entries: usize) {
+        self.cost.steps += product([dst.services.min(self.terms.service_count()), entries]);
     }
 
     fn add_capabilities(&mut self, src: Extent, dst: Extent, bytes: usize) {

@@ -7,6 +7,9 @@ use super::comparison::EngineComparison;
 use crate::engine::Engine;
 use crate::sets::node_set::NodeSet;
 
+/// Maximum number of routes that are read for all classes and rules. Beyond it, all nodes are reported.
+const COMPARED_ROUTES_MAX: usize = 10_000_000;
+
 /// Effect of a rule on the choice of routers. The order of such rules does not matter.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Steering<'a> {
@@ -23,6 +26,9 @@ impl EngineComparison<'_> {
         if self.engines().iter().all(|engine| engine.table.approved_routes.routes.is_empty()) {
             return NodeSet::default();
         }
+        if self.engines().into_iter().any(|engine| self.has_too_many_routes(engine)) {
+            return after.table.all();
+        }
         let mut viewers = before.classes.differing(&after.classes, |old, new| {
             self.common_routes(before, &old.routes) != self.common_routes(after, &new.routes)
         });
@@ -37,6 +43,16 @@ impl EngineComparison<'_> {
         }
         new.values().for_each(|nodes| viewers.add(nodes));
         viewers
+    }
+
+    fn has_too_many_routes(&self, engine: &Engine) -> bool {
+        let routes = engine.table.approved_routes.routes.len();
+        // Sets with the same numbering are compared 64 routes at a time.
+        let per_set = if self.has_same_routes { routes / 64 } else { routes };
+        let destinations: usize = engine.plan.via_routing.iter().map(|rule| rule.dst.len()).sum();
+        let exceeds = |classes: usize| (classes + destinations) * per_set > COMPARED_ROUTES_MAX;
+        // The first condition usually saves counting the classes.
+        exceeds(engine.table.size()) && exceeds(engine.class_count())
     }
 
     /// Returns the changed routers, and those that `via` may choose in their place.
