@@ -64,7 +64,11 @@ impl Joins {
     pub(super) fn has_reachable_node(&self) -> bool {
         let state = &self.after.state;
         let mut nodes = self.change.nodes.keys().filter_map(|id| state.node(*id));
-        nodes.any(|node| node.home_derp.is_some() && node.disco_key.is_some())
+        nodes.any(|node| {
+            // Paths arrive before the commit of the Hostinfo from the same request.
+            let awaits_hostinfo = node.paths_version.is_set() && !node.hostinfo.has_net_info;
+            node.home_derp.is_some() && node.disco_key.is_some() && !awaits_hostinfo
+        })
     }
 
     /// Returns all deltas as one.
