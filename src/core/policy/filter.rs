@@ -19,7 +19,7 @@ use super::plan::{Caps, Connections, Plan, Rule, SourceNo, Target};
 use crate::node_table::policy_node::PolicyNode;
 use crate::selector::resolved_terms::{ResolvedTerm, ResolvedTerms};
 use crate::sets::address_scope::{AddressScope, filter_entries};
-use crate::sets::address_set::{AddressSet, Range, prefix_text};
+use crate::sets::address_set::{AddressSet, Range, address_text, prefix_text};
 use crate::sets::node_set::NodeSet;
 use crate::sets::ranges::internet;
 
@@ -208,7 +208,8 @@ pub(super) fn port_ranges<'a>(
     connections: &'a Connections,
 ) -> impl Iterator<Item = NetPortRange> + 'a {
     texts.flat_map(|ip| {
-        connections.ports.iter().map(move |ports| NetPortRange { ip: ip.clone(), ports: *ports })
+        let copies = std::iter::repeat_n(ip, connections.ports.len());
+        copies.zip(connections.ports.iter()).map(|(ip, ports)| NetPortRange { ip, ports: *ports })
     })
 }
 
@@ -295,7 +296,7 @@ impl<'a> Subject<'a> {
         let entry = |ports: &PortRange| {
             let ports = *ports;
             let addresses = self.node.addresses.iter();
-            addresses.map(move |address| NetPortRange { ip: address.to_string(), ports })
+            addresses.map(move |address| NetPortRange { ip: address_text(*address), ports })
         };
         ports.flat_map(entry).collect()
     }

@@ -49,13 +49,10 @@ fn parse(text: &str) -> Option<AddressSet> {
     if text == "*" {
         return Some(everything().clone());
     }
-    let prefix = text
-        .parse::<IpAddr>()
-        .map(IpNet::from)
-        .or_else(|_| text.parse())
-        .ok()
-        .map(|prefix| AddressSet::of([prefix]));
-    prefix.or_else(|| AddressSet::parse_range(text))
+    AddressSet::parse_range(text).or_else(|| {
+        let prefix = text.parse::<IpAddr>().map(IpNet::from).or_else(|_| text.parse());
+        Some(AddressSet::of([prefix.ok()?]))
+    })
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Sets of IP addresses as sorted ranges.
 
+use std::fmt::Write as _;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnet::{IpNet, Ipv4Subnets, Ipv6Subnets};
@@ -99,10 +100,18 @@ impl Range {
 /// Formats a prefix as filters write it: a single address without its prefix length.
 pub(crate) fn prefix_text(prefix: &IpNet) -> String {
     if prefix.prefix_len() == prefix.max_prefix_len() {
-        prefix.addr().to_string()
+        address_text(prefix.addr())
     } else {
         prefix.trunc().to_string()
     }
+}
+
+/// Formats an address with one allocation; `to_string` takes up to four.
+pub(crate) fn address_text(address: IpAddr) -> String {
+    let mut text = String::with_capacity(if address.is_ipv4() { 15 } else { 39 });
+    // Writing to a string cannot fail.
+    let _ = write!(text, "{address}");
+    text
 }
 
 fn key(address: IpAddr) -> (bool, u128) {
@@ -241,7 +250,7 @@ impl AddressSet {
                 texts.push(range.text());
             } else {
                 texts.extend(
-                    (range.first..=range.last).map(|number| range.address(number).to_string()),
+                    (range.first..=range.last).map(|number| address_text(range.address(number))),
                 );
             }
         }
