@@ -46,6 +46,9 @@ impl Difference {
 impl EngineComparison<'_> {
     /// Returns the nodes that may get other peers from `autogroup:self`.
     pub(super) fn self_peers(&self) -> NodeSet {
+        if self.has_same_matches() {
+            return NodeSet::default();
+        }
         let [old, new] = self.engines().map(|engine| {
             let plan = &engine.plan;
             let sources = plan.self_sources.iter().filter_map(|source| plan.sources.get(*source));

@@ -168,6 +168,13 @@ impl<'a> EngineComparison<'a> {
         Arc::ptr_eq(&self.before.plan, &self.after.plan)
     }
 
+    /// Returns true if the rules, the nodes and the results of all terms are the same.
+    pub(super) fn has_same_matches(&self) -> bool {
+        self.has_same_plan()
+            && self.changed_nodes.is_empty()
+            && self.same_terms.len() == self.later.len()
+    }
+
     /// Returns true if two rules are the same, without regard to what their terms resolve to.
     pub(super) fn is_alike(&self, old: &Rule, new: &Rule) -> bool {
         if self.has_same_plan() {
@@ -271,7 +278,7 @@ impl<'a> EngineComparison<'a> {
                 new.targets.as_ref().map(|targets| targets.iter().copied().map(Some).collect());
             old.attributes == new.attributes && old_targets == new_targets
         };
-        let edit = Edit::of(old, new, are_alike);
+        let edit = Edit::of(old, new, |old, new| self.has_same_plan() || are_alike(old, new));
         let has_same_ingresses = self.before.table.ingress_tags == self.after.table.ingress_tags;
         if !has_same_ingresses || !has_same_admins {
             return AffectedNodes::All;

@@ -14,6 +14,9 @@ use crate::sets::node_set::NodeSet;
 impl EngineComparison<'_> {
     /// Returns the nodes whose packet filters may differ.
     pub(super) fn filters(&self) -> AffectedNodes {
+        if self.has_same_matches() {
+            return AffectedNodes::Indexes(NodeSet::default());
+        }
         if self.before.plan.services_in_sources != self.after.plan.services_in_sources {
             return AffectedNodes::All;
         }

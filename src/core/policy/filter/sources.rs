@@ -53,6 +53,11 @@ impl Sources {
             let is_same = Arc::ptr_eq(earlier.terms.resolved(number)?, terms.resolved(*term)?);
             is_same.then_some(number)
         };
+        if std::ptr::eq(plan, earlier.plan)
+            && (0..numbers.len()).all(|term| unchanged(&term).is_some())
+        {
+            return self.clone();
+        }
         let known = BTreeMap::from_iter(earlier.plan.sources.iter().zip(&self.hashes));
         let hashes = plan.sources.iter().map(|source| {
             let renumbered: Option<_> = source.terms.iter().map(unchanged).collect();
