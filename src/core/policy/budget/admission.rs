@@ -13,6 +13,7 @@ use crate::check::tested;
 use crate::document::{Document, SshRule};
 use crate::engine::{Engine, in_force};
 use crate::recorders::names_recorders;
+use crate::selector::Selector;
 use crate::services::HostedService;
 
 /// Part of a cost that counts towards a budget.
@@ -34,7 +35,15 @@ pub(crate) struct Usage(Vec<(RuleId, Cost)>);
 impl Usage {
     pub(crate) fn of(document: &Document, services: &[&Service]) -> Self {
         let tested = Vec::from_iter(tested(document).map(|(_, selector)| selector));
-        let mut counter = Counter::new(document, services);
+        // The tests run with a stand-in for each service that they name and that does not exist.
+        let existing = BTreeSet::from_iter(services.iter().map(|service| &service.name));
+        let missing = BTreeSet::from_iter(tested.iter().filter(
+            |selector| matches!(selector, Selector::Service(name) if !existing.contains(name)),
+        ));
+        let stand_in = Service::default();
+        let mut all_services: Vec<&Service> = services.to_vec();
+        all_services.resize(services.len() + missing.len(), &stand_in);
+        let mut counter = Counter::new(document, &all_services);
         let attributes = (0..document.node_attrs.len()).map(RuleId::NodeAttr);
         let rules = access_rules(document).chain(attributes);
         let mut costs = Vec::from_iter(rules.map(|rule| (rule, counter.rule(rule))));

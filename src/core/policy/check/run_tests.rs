@@ -41,6 +41,9 @@ const CHECKS_MAX: usize = 100_000;
 /// Number of steps for a byte of a message. Each message repeats the source of its test.
 const MESSAGE_BYTE_STEPS: usize = 4;
 
+/// Maximum length of the message about a failed test.
+const MESSAGE_BYTES_MAX: usize = 2048;
+
 /// Results of the tests of a policy.
 #[derive(Default)]
 pub(crate) struct Outcome {
@@ -214,7 +217,7 @@ struct Destination {
 impl TestRunner<'_> {
     fn fail(&mut self, at: Position, message: &str) {
         self.effort.spend(message.len(), MESSAGE_BYTE_STEPS);
-        let message = message.to_owned();
+        let message = message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)].to_owned();
         self.outcome.failures.push(PolicyError { at, message });
     }
 

@@ -214,3 +214,15 @@ fn the_routers_of_a_destination_are_found_among_many_routes() {
         assert_eq!(stored(&office, policy).sees(NodeId(2), NodeId(3)), is_routed, "{dst}");
     }
 }
+
+#[test]
+fn services_that_exist_only_for_tests_count_towards_the_budget() {
+    let services = Vec::from_iter((0..2000).map(|number| format!("svc:s{number}:1")));
+    let acl = |dst: Value| json!({"action": "accept", "src": ["alice@"], "dst": dst});
+    let policy = json!({
+        "acls": [acl(json!(services)), acl(json!(vec!["*:1"; 1000]))],
+        "tests": [{"src": "alice@", "accept": services}],
+    });
+    let error = office().try_engine(&policy.to_string()).map(drop).unwrap_err();
+    assert!(error.contains("acls[1] exceeds the compile_bytes budget"), "{error}");
+}

@@ -1,12 +1,13 @@
 //! Services as destinations of tests.
 
-use std::collections::BTreeMap;
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use hydrascale_state::{SERVICES_MAX, Service};
 
-use super::TestRunner;
+use super::{TestRunner, tested};
 use crate::document::Document;
 use crate::node_table::NodeTable;
 use crate::selector::Selector;
@@ -20,7 +21,7 @@ pub(super) struct ServiceDestination {
 }
 
 /// Returns the services of the tailnet, and stand-ins without tags and addresses for the others
-/// that rules name. A policy can thus be set before its services are created.
+/// that rules and tests name. A policy can thus be set before its services are created.
 pub(super) fn services(document: &Document, table: &NodeTable) -> Vec<HostedService> {
     if document.tests.is_empty() {
         return Vec::new();
@@ -28,9 +29,12 @@ pub(super) fn services(document: &Document, table: &NodeTable) -> Vec<HostedServ
     let existing = table.services.iter();
     let mut all: BTreeMap<_, _> =
         existing.map(|service| (&service.name, Arc::clone(service))).collect();
+    let in_tests =
+        LazyCell::new(|| BTreeSet::from_iter(tested(document).map(|(_, selector)| selector)));
     for selector in document.selectors() {
         if let Selector::Service(name) = selector
             && all.len() < 2 * SERVICES_MAX
+            && in_tests.contains(selector)
         {
             all.entry(name)
                 .or_insert_with(|| Arc::new(Service { name: name.clone(), ..Service::default() }));
