@@ -5,6 +5,7 @@
 //! Timers and sockets stay with the runtime.
 
 mod account;
+mod contention;
 mod executor;
 #[cfg(test)]
 mod tests;
@@ -12,7 +13,8 @@ mod tests;
 use std::cell::RefCell;
 use std::future::pending;
 use std::sync::{Arc, LazyLock};
-use std::thread::available_parallelism;
+use std::thread::{self, available_parallelism};
+use std::time::Instant;
 
 use futures::future::Either;
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -20,7 +22,9 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
 pub use self::account::Account;
-use self::executor::Executor;
+use self::account::thread_time;
+use self::contention::Contention;
+use self::executor::{Executor, Kind};
 use crate::blocking::spawn_shared;
 use crate::pool::Pool;
 use crate::tasks::joined;
@@ -31,6 +35,7 @@ const BLOCKING_THREADS_MIN: usize = 4;
 
 static PROCESSORS: LazyLock<usize> =
     LazyLock::new(|| available_parallelism().map_or(1, usize::from));
+static CONTENTION: Contention = Contention::new();
 static NORMAL_PRIORITY: LazyLock<Pool> = LazyLock::new(|| Pool::new("tailnet"));
 static LOW_PRIORITY: LazyLock<Pool> = LazyLock::new(|| Pool::with_low_priority("low-priority"));
 
@@ -61,8 +66,13 @@ impl CpuShare {
         Self(runtime.map(|runtime| {
             let permits = Semaphore::new(BLOCKING_THREADS_MIN.max(*PROCESSORS));
             let blocking = Arc::new(Blocking { runtime, permits, account: Account::default() });
-            let executor = || Executor::new(Arc::clone(&blocking), PROCESSORS.div_ceil(2));
-            Arc::new(Threads { tasks: executor(), requests: executor(), blocking })
+            let executor =
+                |kind| Executor::new(kind, Arc::clone(&blocking), PROCESSORS.div_ceil(2));
+            Arc::new(Threads {
+                tasks: executor(Kind::Tasks),
+                requests: executor(Kind::Requests),
+                blocking,
+            })
         }))
     }
 
@@ -119,6 +129,20 @@ pub fn is_on_own_threads() -> bool {
     CURRENT.with_borrow(Option::is_some)
 }
 
+/// Runs and charges `work`. If the account was overdrawn, the thread then makes way for others.
+fn run_fairly<T>(account: &Account, work: impl FnOnce() -> T) -> T {
+    if !account.is_overdrawn() {
+        return account.measure(work);
+    }
+    let before = thread_time();
+    let result = account.measure(work);
+    match CONTENTION.pause_after(thread_time().saturating_sub(before), Instant::now()) {
+        Some(pause) => thread::sleep(pause),
+        None => thread::yield_now(),
+    }
+    result
+}
+
 /// Blocking threads of a tailnet.
 pub(crate) struct Blocking {
     runtime: Handle,
@@ -143,7 +167,7 @@ impl Blocking {
             let this = Arc::clone(&self);
             let working = pool.spawn(move || {
                 let _entered = this.runtime.enter();
-                this.account.measure(work)
+                run_fairly(&this.account, work)
             });
             match joined(working.await) {
                 Some(result) => result,

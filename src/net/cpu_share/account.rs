@@ -91,6 +91,7 @@ impl Drop for Measurement<'_> {
     }
 }
 
-fn thread_time() -> Duration {
+/// Returns the processor time that this thread has used.
+pub(super) fn thread_time() -> Duration {
     Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
 }

@@ -7,7 +7,6 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Wake, Waker};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
@@ -15,14 +14,22 @@ use futures::future::{BoxFuture, RemoteHandle};
 use parking_lot::Mutex;
 use tracing::Instrument;
 
-use super::{Account, Blocking, CURRENT, NORMAL_PRIORITY};
+use super::{Account, Blocking, CONTENTION, CURRENT, NORMAL_PRIORITY, run_fairly};
 use crate::pool::has_low_priority;
 
 /// Time after which a thread beyond its share offers the processor to other threads. It is short
 /// against a request, and long against a context switch.
 const SLICE: Duration = Duration::from_micros(250);
 
+/// Futures that an executor polls.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Tasks,
+    Requests,
+}
+
 pub(super) struct Executor {
+    kind: Kind,
     pub(super) account: Account,
     blocking: Arc<Blocking>,
     threads_max: usize,
@@ -37,9 +44,9 @@ struct Queue {
 }
 
 impl Executor {
-    pub(super) fn new(blocking: Arc<Blocking>, threads_max: usize) -> Arc<Self> {
+    pub(super) fn new(kind: Kind, blocking: Arc<Blocking>, threads_max: usize) -> Arc<Self> {
         let account = Account::default();
-        Arc::new(Self { account, blocking, threads_max, queue: Mutex::default() })
+        Arc::new(Self { kind, account, blocking, threads_max, queue: Mutex::default() })
     }
 
     pub(super) fn start<T: Send + 'static>(
@@ -72,7 +79,8 @@ impl Executor {
         queue.threads += 1;
         drop(queue);
         let this = Arc::clone(self);
-        let add_thread = move || drop(NORMAL_PRIORITY.spawn(move || this.work()));
+        let woken_at = Instant::now();
+        let add_thread = move || drop(NORMAL_PRIORITY.spawn(move || this.work(woken_at)));
         if has_low_priority() {
             self.blocking.runtime.spawn(async move { add_thread() });
         } else {
@@ -80,32 +88,38 @@ impl Executor {
         }
     }
 
-    fn work(&self) {
+    fn work(&self, woken_at: Instant) {
+        let is_busy = || self.account.is_overdrawn() || self.blocking.account.is_overdrawn();
+        if self.kind == Kind::Requests && !is_busy() {
+            CONTENTION.note_wait(woken_at.elapsed(), Instant::now());
+        }
         CURRENT.set(Some(Arc::clone(&self.blocking)));
-        while self.account.measure(|| self.work_for_slice()) {
-            if self.account.is_overdrawn() {
-                thread::yield_now();
-            }
+        while self.keeps_thread() {
+            run_fairly(&self.account, || self.work_for_slice());
         }
         CURRENT.set(None);
     }
 
-    /// Returns false if no task is left. This thread then no longer counts.
-    fn work_for_slice(&self) -> bool {
+    /// Returns false if no task is left. The calling thread then no longer counts.
+    fn keeps_thread(&self) -> bool {
+        let mut queue = self.queue.lock();
+        if queue.ready.is_empty() {
+            queue.threads -= 1;
+        }
+        !queue.ready.is_empty()
+    }
+
+    fn work_for_slice(&self) {
         let start = Instant::now();
         while start.elapsed() < SLICE {
-            let mut queue = self.queue.lock();
-            let Some(next) = queue.ready.pop_front() else {
-                queue.threads -= 1;
-                return false;
+            let Some(next) = self.queue.lock().ready.pop_front() else {
+                return;
             };
-            drop(queue);
             if let Some(task) = next.upgrade() {
                 // Only a destructor can panic here: the panic of a poll goes to the task's owner.
                 let _ = catch_unwind(AssertUnwindSafe(|| task.poll()));
             }
         }
-        true
     }
 }
 
