@@ -46,8 +46,13 @@ impl Plan {
         for hosted in services {
             planner.add_service(hosted);
         }
-        for rule in &rules {
-            planner.add_rule(rule);
+        // The parts of one rule of `acls` have the same sources.
+        let mut sources = BTreeMap::new();
+        for rule in rules.iter().filter(|rule| !rule.src.is_empty() && !rule.dst.is_empty()) {
+            let source = sources
+                .entry(rule.origin)
+                .or_insert_with(|| planner.source(&rule.src, rule.src_posture));
+            planner.add_rule(rule, *source);
             planner.plan.origins.resize(planner.plan.rules.len(), rule.origin);
         }
         (planner.plan.login_origins, planner.plan.login_rules) =
@@ -156,15 +161,11 @@ impl Planner<'_> {
         source.map(|source| source.terms.clone()).unwrap_or_default()
     }
 
-    fn add_rule(&mut self, rule: &NormalizedRule<'_>) {
-        if rule.src.is_empty() || rule.dst.is_empty() {
-            return;
-        }
+    fn add_rule(&mut self, rule: &NormalizedRule<'_>, source: SourceNo) {
         for tag in rule.app.into_iter().flat_map(tags_of_capabilities) {
             let term = self.selector_term(&Selector::Tag(tag.to_owned()));
             self.plan.capability_recorders.insert(tag.to_owned(), term);
         }
-        let source = self.source(&rule.src, rule.src_posture);
         if self.plan.has_via {
             self.add_via_routing(rule, source);
         }
