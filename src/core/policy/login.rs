@@ -115,13 +115,20 @@ pub(super) fn policy_key(
     table: &NodeTable,
     index: usize,
 ) -> Option<(NodeSet, Option<UserId>)> {
-    if rules.iter().any(LoginRule::has_localparts) {
-        return None;
+    let owner = table.node(index)?.owner;
+    let mut depends_on_owner = rules.iter().any(|rule| rule.is_self);
+    let mut roles = Vec::new();
+    for (number, rule) in rules.iter().enumerate() {
+        if terms.any_match(&rule.dst, index) {
+            roles.push(2 * number);
+        } else if rule.has_localparts() && terms.any_match(&rule.src, index) {
+            // Such a source gets a rule for the nodes of its owner, or else for itself.
+            owner?;
+            depends_on_owner = true;
+            roles.push(2 * number + 1);
+        }
     }
-    let matching = rules.iter().enumerate().filter(|(_, rule)| terms.any_match(&rule.dst, index));
-    let matching = NodeSet::of(matching.map(|(number, _)| number));
-    let owner = table.node(index)?.owner.filter(|_| rules.iter().any(|rule| rule.is_self));
-    Some((matching, owner))
+    Some((NodeSet::of(roles), owner.filter(|_| depends_on_owner)))
 }
 
 /// Returns true if a rule accepts this login user; an empty name is never accepted.

@@ -67,7 +67,9 @@ impl TestRunner<'_> {
         self.effort.spend(sources.len(), RANGE_STEPS)?;
         let sources: Vec<String> = sources.iter().map(|p| p.addr().to_string()).collect();
         let rules = &self.plan.login_rules;
-        let terms = rules.iter().map(|rule| 1 + rule.dst.len());
+        let terms = rules.iter().map(|rule| {
+            1 + rule.dst.len() + if rule.has_localparts() { rule.src.len() } else { 0 }
+        });
         self.effort.spend(nodes.len(), terms.sum())?;
         let mut tried = BTreeSet::new();
         for index in nodes.iter() {
