@@ -12,7 +12,7 @@ use hydrascale_types::NodeId;
 use super::Txn;
 use crate::lock::state::LockUpdate;
 use crate::lock::{Authority, LockError, Update};
-use crate::tables::{Codec, Direct, Record, Storage};
+use crate::tables::{Codec, Direct, Record, Storage, row_bytes};
 use crate::{State, Tailnet};
 
 /// State of a transaction, which handlers can read but not change.
@@ -83,13 +83,16 @@ impl Txn<'_> {
     /// Makes an update the head of the chain, in place of any updates after its parent.
     pub(crate) fn push_lock_update(&mut self, update: Update) -> Result<(), LockError> {
         let chain = self.state.0.lock.chain.as_mut().ok_or(LockError::Outdated)?;
-        let end = chain.updates().len() as u64;
+        let old = Arc::clone(chain);
         let position = Arc::make_mut(chain).push(update.clone())? as u64;
-        for replaced in position..end {
-            self.record_lock_update(replaced, None);
+        let bytes =
+            |update: &Update| row_bytes(Some(&LockUpdate { position, update: update.clone() }));
+        for (index, replaced) in (position..).zip(old.updates().skip(position as usize)) {
+            self.state.0.stored.replace::<LockUpdate>(bytes(replaced), 0);
+            self.record_lock_update(index, None);
         }
+        self.state.0.stored.replace::<LockUpdate>(0, bytes(&update));
         self.record_lock_update(position, Some(update));
-        self.state.0.count_lock_chain();
         Ok(())
     }
 
