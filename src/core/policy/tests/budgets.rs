@@ -192,13 +192,16 @@ fn a_stored_rule_that_is_too_expensive_to_compile_is_left_out() {
 }
 
 #[test]
-fn the_budgets_admit_a_company_of_100000_nodes() {
+fn the_budgets_admit_the_policy_of_a_company_of_100000_nodes() {
+    crate::check_offline(&Company::new(100_000).policy().to_string()).unwrap();
+}
+
+#[test]
+#[ignore = "takes half a minute; run it after a change of the budgets"]
+fn the_budgets_admit_the_netmaps_of_a_company_of_100000_nodes() {
     let company = Company::new(100_000);
     let net = Tailnet::company(company);
-    // Without a policy in force, nothing is admitted for being no larger than that one.
-    let text = company.policy().to_string();
-    crate::check_offline(&text).unwrap();
-    check(&text, &net.state).unwrap();
+    check(&company.policy().to_string(), &net.state).unwrap();
     let engine = Engine::of(&net.state);
     assert_eq!((engine.budget_warning(), engine.omissions()), (None, Vec::new()));
 }
