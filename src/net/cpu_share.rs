@@ -29,8 +29,8 @@ use crate::blocking::spawn_shared;
 use crate::pool::Pool;
 use crate::tasks::joined;
 
-/// Lowest limit on a tailnet's blocking threads: one each for its policy, its deltas, its full maps
-/// and a request.
+/// Lowest limit on the blocking threads of a tailnet's tasks: one each for its policy, its deltas, its
+/// full maps and a job. Its requests have the same number again.
 const BLOCKING_THREADS_MIN: usize = 4;
 
 static PROCESSORS: LazyLock<usize> =
@@ -64,13 +64,19 @@ impl CpuShare {
             .ok()
             .filter(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread);
         Self(runtime.map(|runtime| {
-            let permits = Semaphore::new(BLOCKING_THREADS_MIN.max(*PROCESSORS));
-            let blocking = Arc::new(Blocking { runtime, permits, account: Account::default() });
-            let executor =
-                |kind| Executor::new(kind, Arc::clone(&blocking), PROCESSORS.div_ceil(2));
+            let account = Arc::new(Account::default());
+            let new_blocking = || {
+                Arc::new(Blocking {
+                    runtime: runtime.clone(),
+                    permits: Semaphore::new(BLOCKING_THREADS_MIN.max(*PROCESSORS)),
+                    account: Arc::clone(&account),
+                })
+            };
+            let blocking = new_blocking();
+            let threads_max = PROCESSORS.div_ceil(2);
             Arc::new(Threads {
-                tasks: executor(Kind::Tasks),
-                requests: executor(Kind::Requests),
+                tasks: Executor::new(Kind::Tasks, Arc::clone(&blocking), threads_max),
+                requests: Executor::new(Kind::Requests, new_blocking(), threads_max),
                 blocking,
             })
         }))
@@ -147,7 +153,8 @@ fn run_fairly<T>(account: &Account, work: impl FnOnce() -> T) -> T {
 pub(crate) struct Blocking {
     runtime: Handle,
     permits: Semaphore,
-    account: Account,
+    /// Shared by the tasks and the requests of the tailnet.
+    account: Arc<Account>,
 }
 
 impl Blocking {

@@ -65,6 +65,22 @@ fn blocking_work_of_a_handler_does_not_take_the_threads_of_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn slow_requests_leave_blocking_threads_for_the_revocations_of_their_tailnet() {
+    let share = CpuShare::limited();
+    let mut releases = Vec::new();
+    for _ in 0..BLOCKING_THREADS_MIN.max(*PROCESSORS) {
+        let (release, released) = mpsc::channel::<()>();
+        let (started, has_started) = oneshot::channel();
+        let work = move || started.send(()).is_ok() && released.recv().is_ok();
+        tokio::spawn(share.run_request(async move { spawn_blocking(work).await }));
+        has_started.await.unwrap();
+        releases.push(release);
+    }
+    share.spawn(|| ()).await.unwrap();
+    drop(releases);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_panic_reaches_only_the_owner_of_its_task() {
     let share = CpuShare::limited();
     let failing = share.run(async { assert!(!is_on_own_threads()) });
