@@ -38,6 +38,7 @@ pub(super) struct ServiceRoutes {
 #[derive(Debug, PartialEq)]
 struct RoutedService {
     routes: Vec<IpNet>,
+    /// Hosts, in the order of their IDs.
     candidates: Vec<Candidate>,
 }
 
@@ -126,14 +127,29 @@ fn candidates(state: &State, service: &Service, hosts: &[NodeId]) -> Vec<Candida
 
 impl RoutedService {
     fn host_for(&self, placement: Placement) -> Option<NodeId> {
-        let best = self.candidates.iter().max_by_key(|host| {
-            let is_near = host.region.is_some() && host.region == placement.region;
-            // Neighbouring slots rank the hosts in opposite orders, so that even two viewers differ.
-            let score = mix(host.seed ^ (placement.slot / 2));
-            let is_reversed = placement.slot % 2 == 1;
-            (is_near, if is_reversed { !score } else { score })
-        });
-        best.map(|host| host.id)
+        self.candidates.iter().max_by_key(|host| host.rank(placement)).map(|host| host.id)
+    }
+
+    /// Returns true if [`Self::host_for`] returns this node. It stops at the first better host, so
+    /// testing all hosts takes n log n steps on average.
+    fn chooses(&self, id: NodeId, placement: Placement) -> bool {
+        let rank = self.candidate(id).map(|host| host.rank(placement));
+        rank.is_some_and(|rank| self.candidates.iter().all(|other| other.rank(placement) <= rank))
+    }
+
+    fn candidate(&self, id: NodeId) -> Option<&Candidate> {
+        self.candidates.get(self.candidates.binary_search_by_key(&id, |host| host.id).ok()?)
+    }
+}
+
+impl Candidate {
+    /// Returns a key that is highest for the best host, and differs for all hosts of a service.
+    fn rank(&self, placement: Placement) -> (bool, u64) {
+        let is_near = self.region.is_some() && self.region == placement.region;
+        // Neighbouring slots rank the hosts in opposite orders, so that even two viewers differ.
+        let score = mix(self.seed ^ (placement.slot / 2));
+        let is_reversed = placement.slot % 2 == 1;
+        (is_near, if is_reversed { !score } else { score })
     }
 }
 
@@ -167,22 +183,25 @@ impl NetmapInput {
         peer: NodeId,
     ) -> impl Iterator<Item = IpNet> {
         let names = self.services.by_host.get(&peer).into_iter().flatten();
-        let routes = names.filter_map(move |name| self.service_route(viewer, name));
-        let own = routes.filter(move |(host, _)| *host == peer);
-        own.flat_map(|(_, routes)| routes).copied()
+        names
+            .filter_map(move |name| self.routed_for(viewer, name))
+            .filter(move |service| service.chooses(peer, self.placement(viewer)))
+            .flat_map(|service| &service.routes)
+            .copied()
     }
 
     /// Returns the host of a service for a viewer, and the addresses of the service.
     fn service_route(&self, viewer: NodeId, name: &str) -> Option<(NodeId, &[IpNet])> {
-        let service = self
-            .services
-            .services
-            .get(name)
-            .filter(|_| self.engine.may_use_service(viewer, name))?;
-        // A host that gets connections also answers its own.
-        let service = Some(service)
-            .filter(|offered| offered.candidates.iter().all(|host| host.id != viewer))?;
+        let service = self.routed_for(viewer, name)?;
         Some((service.host_for(self.placement(viewer))?, &service.routes))
+    }
+
+    /// Returns a service if the viewer gets a route to it.
+    fn routed_for(&self, viewer: NodeId, name: &str) -> Option<&RoutedService> {
+        let service = self.services.services.get(name)?;
+        // A host that gets connections also answers its own.
+        (self.engine.may_use_service(viewer, name) && service.candidate(viewer).is_none())
+            .then_some(service)
     }
 
     /// Returns the viewers that get another route in a later input because a service has other
