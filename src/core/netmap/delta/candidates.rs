@@ -7,8 +7,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use hydrascale_policy::{Difference, Engine};
-use hydrascale_types::tailcfg::{FilterRule, SshPolicy};
+use hydrascale_types::tailcfg::{CapMap, FilterRule, SshPolicy};
 use hydrascale_types::{Meter, NodeId};
+use serde_json::Value;
 
 use super::Delta;
 use crate::visible_peers_diff::VisiblePeersDiff;
@@ -128,9 +129,9 @@ impl<'a> Candidates<'a> {
         if !self.difference.may_change_attributes(after, viewer) {
             return false;
         }
-        let attributes = after.attributes(viewer);
-        self.meter.add(attributes.values().map(|values| (1 + values.len()) * ENTRY_STEPS).sum());
-        before.attributes(viewer) != attributes
+        let [old, new] = [before, after].map(|engine| engine.attributes(viewer));
+        self.meter.add((attribute_entries(&old) + attribute_entries(&new)) * ENTRY_STEPS);
+        old != new
     }
 
     fn has_other_dns_routes(&self, viewer: NodeId) -> bool {
@@ -179,6 +180,27 @@ impl<'a> Candidates<'a> {
         let rules = self.delta.before.engine.rule_count() + self.delta.after.engine.rule_count();
         self.meter.add(passes.saturating_mul(rules));
     }
+}
+
+fn attribute_entries(attributes: &CapMap) -> usize {
+    let names = attributes.keys().map(|name| text_entries(name));
+    names.chain(attributes.values().flatten().map(json_entries)).sum()
+}
+
+fn json_entries(value: &Value) -> usize {
+    let content: usize = match value {
+        Value::Null | Value::Bool(_) | Value::Number(_) => 0,
+        Value::String(text) => text_entries(text),
+        Value::Array(items) => items.iter().map(json_entries).sum(),
+        Value::Object(fields) => {
+            fields.iter().map(|(name, field)| text_entries(name) + json_entries(field)).sum()
+        }
+    };
+    1 + content
+}
+
+const fn text_entries(text: &str) -> usize {
+    1 + text.len() / BYTES_PER_STEP
 }
 
 fn ssh_entries(policy: &SshPolicy) -> usize {
