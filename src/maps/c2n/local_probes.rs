@@ -57,11 +57,13 @@ impl LocalProber {
             let reading = timeout(ROUND, self.cluster.linearizable());
             let (answers, read, ()) = tokio::join!(probes, reading, sleep(ROUND));
             tally.count(&groups, &routers.into_iter().zip(answers).collect(), self.cluster.now());
-            self.publish(&tally.verdicts);
             // A replica that has a leader again may still be replaying the log of the outage.
-            if !matches!(read, Ok(Ok(_))) {
+            if matches!(read, Ok(Ok(_))) {
+                tally.forget_past_failures();
+            } else {
                 last_outdated = Instant::now();
             }
+            self.publish(&tally.verdicts);
         }
     }
 
@@ -95,6 +97,15 @@ struct Tally {
 }
 
 impl Tally {
+    /// Lets the log rank the routers that answer again. They may only have been on another replica.
+    fn forget_past_failures(&mut self) {
+        for verdict in self.verdicts.values_mut() {
+            if matches!(verdict, RouterVerdict::Returned(_)) {
+                *verdict = RouterVerdict::Answering;
+            }
+        }
+    }
+
     /// Counts one round. Each group has the routers of a subnet.
     fn count(
         &mut self,
@@ -130,7 +141,7 @@ mod tests {
     const SUBNET: &str = "10.1.0.0/16";
 
     /// Checks the primary after each phase: a number of rounds, and the routers that answer in them.
-    /// In the log, router 1 is primary and router 3 is offline.
+    /// A phase without rounds ends the outage. In the log, router 1 is primary and router 3 is offline.
     fn check_primaries(phases: &[(u32, &[u64])], expected: &[u64]) {
         let mut net = Tailnet::builder().user("alice").nodes(3).build();
         net.start_replica(1);
@@ -145,6 +156,9 @@ mod tests {
             let answers = (1..=3).map(|id| (NodeId(id), answering.contains(&id))).collect();
             for _ in 0..*rounds {
                 tally.count(&net.state.router_groups(), &answers, net.now);
+            }
+            if *rounds == 0 {
+                tally.forget_past_failures();
             }
             let health = LocalHealth { replica: ReplicaId(1), routers: tally.verdicts.clone() };
             let state = net.state.with_local_health(&health);
@@ -165,6 +179,12 @@ mod tests {
             &[(20, &[]), (1, &[2]), (20, &[]), (1, &[2]), (99, &[1, 2]), (7, &[1])],
             &[1, 2, 2, 2, 2, 1],
         );
+    }
+
+    #[test]
+    fn a_router_that_had_only_moved_gets_its_route_back_when_the_outage_ends() {
+        check_primaries(&[(7, &[2]), (1, &[1, 2]), (0, &[])], &[2, 2, 1]);
+        check_primaries(&[(7, &[2]), (0, &[])], &[2, 2]);
     }
 
     #[test]
