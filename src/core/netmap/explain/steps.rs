@@ -170,7 +170,7 @@ impl Walk<'_> {
             && !rule.postures.is_empty()
             && self.way.src.node.is_some()
         {
-            let text = format!("{name} meets {}", rule.postures.join(" or "));
+            let text = format!("{name} meets {}", rule.postures_text());
             self.add(Stage::Posture, sender, text, None);
         }
     }

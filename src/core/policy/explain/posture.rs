@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::text::shortened;
 use crate::document::Names;
 use crate::node_table::policy_node::PolicyNode;
 use crate::posture::{Condition, Literal};
@@ -43,7 +44,7 @@ impl FailedPosture {
         let (name, failed) = failed.min_by_key(|(_, failed)| failed.len())?;
         let failed = failed.into_iter().take(CONDITIONS_MAX);
         Some(Self {
-            name: name.clone(),
+            name: shortened(name),
             conditions: failed.map(|condition| FailedCondition::of(condition, node)).collect(),
         })
     }
@@ -60,8 +61,8 @@ impl FailedCondition {
             Literal::Bool(flag) => flag.to_string(),
         };
         Self {
-            condition: condition.text.clone(),
-            attribute: condition.attribute.clone(),
+            condition: shortened(&condition.text),
+            attribute: shortened(&condition.attribute),
             actual: node.attribute(&condition.attribute).map(text),
         }
     }

@@ -4,6 +4,8 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use super::text::shortened;
+
 /// Maximum number of entries that a list of an answer shows.
 const SHOWN_MAX: usize = 5;
 
@@ -61,6 +63,18 @@ pub struct AllowingRule<'a> {
     pub via: &'a [String],
     /// Addresses of the destination that the rule opens to the source.
     pub addresses: Vec<IpAddr>,
+}
+
+impl AllowingRule<'_> {
+    /// Formats the first postures as `posture:a or posture:b`.
+    pub fn postures_text(&self) -> String {
+        let Truncated { mut shown, more } =
+            Truncated::of(self.postures.iter().map(String::as_str), shortened);
+        if more > 0 {
+            shown.push(format!("one of {more} more"));
+        }
+        shown.join(" or ")
+    }
 }
 
 /// First entries of a list, and the number of further ones.

@@ -17,6 +17,8 @@ use crate::sets::ports::protocol_name;
 const ITEMS_MAX: usize = 10;
 /// Maximum number of selectors in a reason that are explained because they match nothing.
 const REASONS_MAX: usize = 3;
+/// Maximum length of a name or condition in characters: an answer repeats it for each rule and pair.
+const NAME_CHARS_MAX: usize = 256;
 
 /// Returns the report on a rule of `acls` or `grants`, with its reason.
 pub(super) fn report(
@@ -124,7 +126,7 @@ fn allowed(rule: &Rule<'_>, src: usize, dst: &Destination<'_>, connection: Conne
     if rule.kind == RuleKind::Default {
         return "the policy has neither acls nor grants, so everything is allowed".to_owned();
     }
-    let src = rule.src.get(src).map_or("", |named| named.text);
+    let src = shortened(rule.src.get(src).map_or("", |named| named.text));
     let open_ports = open_ports_text(&dst.open_ports);
     let ports = match connection.port {
         _ if connection.is_icmp() => format!("some port is open ({open_ports}), which allows ICMP"),
@@ -137,7 +139,7 @@ fn allowed(rule: &Rule<'_>, src: usize, dst: &Destination<'_>, connection: Conne
         let via = items(rule.via.iter().map(String::as_str));
         format!(", through a router with {via}")
     };
-    let dst = dst.named.text;
+    let dst = shortened(dst.named.text);
     let prefix = if rule.ssh.is_some() { "session recording: " } else { "" };
     format!("{prefix}source is in {src}, destination is in {dst}{via}, {ports}")
 }
@@ -186,7 +188,7 @@ fn no_match_reason(named: &RuleSelector<'_>, users: &PolicyUsers) -> Option<Stri
     if !named.scope.is_empty() {
         return None;
     }
-    let text = named.text;
+    let text = shortened(named.text);
     match named.selector {
         Selector::User(token) => Some(match users.named(token).len() {
             0 => format!("there is no user {text}"),
@@ -234,8 +236,22 @@ fn ports(ranges: &[PortRange]) -> String {
     shown.join(",")
 }
 
+/// Returns a text of the policy, or only its start if it is long.
+pub(super) fn shortened(text: &str) -> String {
+    let mut chars = text.chars();
+    let start: String = chars.by_ref().take(NAME_CHARS_MAX).collect();
+    if chars.next().is_some() { format!("{start}...") } else { start }
+}
+
 /// Formats the first entries of a list, and the number of further ones.
 fn items<T: AsRef<str>>(all: impl Iterator<Item = T>) -> String {
+    items_with(all, shortened)
+}
+
+fn items_with<T: AsRef<str>>(
+    all: impl Iterator<Item = T>,
+    show: impl Fn(&str) -> String,
+) -> String {
     let mut text = String::new();
     let mut more: usize = 0;
     for (number, item) in all.enumerate() {
@@ -246,7 +262,7 @@ fn items<T: AsRef<str>>(all: impl Iterator<Item = T>) -> String {
         if number > 0 {
             text.push_str(", ");
         }
-        text.push_str(item.as_ref());
+        text.push_str(&show(item.as_ref()));
     }
     if more > 0 {
         text.push_str(&format!(" and {more} more"));
@@ -266,10 +282,10 @@ fn rule_text(rule: &Rule<'_>) -> String {
 
 /// Returns the fields for the sources of a rule.
 fn src_fields(rule: &Rule<'_>) -> Vec<String> {
-    let src = quoted(rule.src.iter().map(|named| named.text.to_owned()));
+    let src = quoted(rule.src.iter().map(|named| named.text));
     let mut fields = vec![field("src", &src)];
     if !rule.postures.is_empty() {
-        fields.push(field("srcPosture", &quoted(rule.postures.iter().cloned())));
+        fields.push(field("srcPosture", &quoted(rule.postures.iter())));
     }
     fields
 }
@@ -281,7 +297,8 @@ fn acl_text(rule: &Rule<'_>) -> String {
     };
     let first = rule.dst.first().and_then(|dst| dst.open_ports.first());
     let protocol = first.and_then(|open| open.protocol);
-    let dst = rule.dst.iter().map(|dst| format!("{}:{}", dst.named.text, open_ports(dst)));
+    let dst =
+        rule.dst.iter().map(|dst| format!("{}:{}", shortened(dst.named.text), open_ports(dst)));
     let mut fields = vec![field("action", "\"accept\"")];
     fields.extend(protocol.map(|number| field("proto", &format!("{:?}", protocol_name(number)))));
     fields.extend(src_fields(rule));
@@ -290,7 +307,7 @@ fn acl_text(rule: &Rule<'_>) -> String {
 }
 
 fn grant_text(rule: &Rule<'_>) -> String {
-    let dst = rule.dst.iter().map(|dst| dst.named.text.to_owned());
+    let dst = rule.dst.iter().map(|dst| dst.named.text);
     let mut fields = src_fields(rule);
     fields.push(field("dst", &quoted(dst)));
     let open_ports = rule.dst.first().map_or(&[][..], |dst| &dst.open_ports);
@@ -298,18 +315,18 @@ fn grant_text(rule: &Rule<'_>) -> String {
         fields.push(field("ip", &quoted(open_ports.iter().map(port_text))));
     }
     if let Some(app) = rule.app {
-        let caps = items(app.keys().map(|cap| format!("{cap:?}: [..]")));
+        let caps = items_with(app.keys(), |cap| format!("{:?}: [..]", shortened(cap)));
         fields.push(field("app", &format!("{{{caps}}}")));
     }
     if !rule.via.is_empty() {
-        fields.push(field("via", &quoted(rule.via.iter().cloned())));
+        fields.push(field("via", &quoted(rule.via.iter())));
     }
     object(&fields)
 }
 
 fn login_text(rule: &SshRule) -> String {
     let texts = |selectors: &[LocatedSelector]| {
-        quoted(selectors.iter().map(|located| located.text.clone()))
+        quoted(selectors.iter().map(|located| located.text.as_str()))
     };
     let (action, period) = match rule.check_period {
         Some(period) => ("\"check\"", Some(format!("\"{}s\"", period.as_secs()))),
@@ -319,10 +336,10 @@ fn login_text(rule: &SshRule) -> String {
     fields.extend(period.map(|period| field("checkPeriod", &period)));
     fields.push(field("src", &texts(&rule.src)));
     if !rule.src_posture.is_empty() {
-        fields.push(field("srcPosture", &quoted(rule.src_posture.iter().cloned())));
+        fields.push(field("srcPosture", &quoted(rule.src_posture.iter())));
     }
     fields.push(field("dst", &texts(&rule.dst)));
-    fields.push(field("users", &quoted(rule.users.iter().cloned())));
+    fields.push(field("users", &quoted(rule.users.iter())));
     if !rule.recorder.is_empty() {
         fields.push(field("recorder", &texts(&rule.recorder)));
     }
@@ -337,6 +354,6 @@ fn object(fields: &[String]) -> String {
     format!("{{{}}}", fields.join(", "))
 }
 
-fn quoted(all: impl Iterator<Item = String>) -> String {
-    format!("[{}]", items(all.map(|text| format!("{text:?}"))))
+fn quoted<T: AsRef<str>>(all: impl Iterator<Item = T>) -> String {
+    format!("[{}]", items_with(all, |text| format!("{:?}", shortened(text))))
 }

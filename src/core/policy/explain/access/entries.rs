@@ -104,7 +104,7 @@ impl Entries {
         let source = |named: &RuleSelector<'a>| (named.text.into(), hosts.source(named, rule));
         let sources: Vec<(Arc<str>, _)> = rule.src.iter().map(source).collect();
         let names = rule.app.map(capability_names).unwrap_or_default();
-        let postures: Arc<[String]> = rule.postures.into();
+        let postures = hosts.shared_postures(rule.postures);
         for destination in &rule.dst {
             if !hosts.destinations.contains_key(&(destination.named.text, rule.via)) {
                 self.effort += hosts.steps();
@@ -187,6 +187,7 @@ struct HostResolver<'a> {
     routed: AddressSet,
     sources: BTreeMap<(&'a str, &'a [String]), Arc<Hosts>>,
     destinations: BTreeMap<(&'a str, &'a [String]), Arc<Hosts>>,
+    postures: BTreeMap<&'a [String], Arc<[String]>>,
 }
 
 impl<'a> HostResolver<'a> {
@@ -201,12 +202,18 @@ impl<'a> HostResolver<'a> {
             routed: routed_by(table, &[]).union(&services),
             sources: BTreeMap::new(),
             destinations: BTreeMap::new(),
+            postures: BTreeMap::new(),
         }
     }
 
     /// Returns the effort of resolving a new selector, which copies all routes several times.
     fn steps(&self) -> usize {
         4 * self.table.approved_routes.routes.len()
+    }
+
+    /// Returns the only copy of a list of postures. Thousands of rules can inherit the default list.
+    fn shared_postures(&mut self, names: &'a [String]) -> Arc<[String]> {
+        Arc::clone(self.postures.entry(names).or_insert_with(|| names.into()))
     }
 
     fn source(&mut self, named: &RuleSelector<'a>, rule: &Rule<'a>) -> Arc<Hosts> {
@@ -257,4 +264,24 @@ fn routed_by(table: &NodeTable, via: &[String]) -> AddressSet {
         return subnets;
     }
     subnets.union(internet())
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_state::testing::Tailnet;
+
+    use super::*;
+
+    #[test]
+    fn the_default_posture_is_not_copied_for_each_rule() {
+        let mut net = Tailnet::new();
+        net.set_policy(
+            r#"{"postures": {"posture:linux": ["node:os == 'linux'"]},
+                "defaultSrcPosture": ["posture:linux"],
+                "acls": [{"action": "accept", "src": ["*"], "dst": ["*:22"]}],
+                "grants": [{"src": ["*"], "dst": ["*"], "ip": ["80"]}]}"#,
+        );
+        let entries = Entries::of(&Engine::of(&net.state)).list;
+        assert!(Arc::ptr_eq(&entries[0].origin.postures, &entries[1].origin.postures));
+    }
 }

@@ -141,3 +141,15 @@ fn a_login_with_a_check_reports_its_period() {
         )],
     );
 }
+
+#[test]
+fn a_long_posture_name_is_not_repeated_for_each_rule_and_pair() {
+    let net = tailnet();
+    let policy = r#"{"postures": {"posture:LONG": ["node:os == 'plan9'"]},
+        "defaultSrcPosture": ["posture:LONG"],
+        "grants": [{"src": ["*"], "dst": ["*"], "ip": ["22"]}]}"#;
+    let compiled = engine(&net, &policy.replace("LONG", &"x".repeat(120_000)));
+    let findings = explain(&net, &compiled, ("laptop", "desk:22", "tcp")).unwrap();
+    let shown = format!("{findings:?}");
+    assert!(shown.contains("xxx...") && shown.len() < 5000, "{} bytes", shown.len());
+}
