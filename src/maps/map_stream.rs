@@ -11,6 +11,7 @@
 //! map.
 
 mod account_notice;
+mod budget_findings;
 mod compute_limit;
 mod driver;
 mod duplicates;
@@ -38,11 +39,12 @@ use std::time::Duration;
 
 use hydrascale_netmap::{KeepAlive, NetmapConfig, NetmapInput};
 use hydrascale_state::State;
-use hydrascale_types::{NodeId, Timestamp};
+use hydrascale_types::{Finding, NodeId, Timestamp};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use self::budget_findings::BudgetFindings;
 use self::compute_limit::ComputeLimit;
 use self::driver::{Driver, StreamContext};
 
@@ -77,6 +79,7 @@ struct Inner {
     /// Registries of all tailnets on this replica.
     registries: Registries,
     one_shots: OneShots,
+    budget_findings: BudgetFindings,
     tasks: Tasks,
 }
 
@@ -159,6 +162,7 @@ impl MapStreams {
             registry,
             registries,
             one_shots: OneShots::default(),
+            budget_findings: BudgetFindings::default(),
             tasks: Tasks::new("map streams", tasks),
         };
         Self { inner: Arc::new(inner) }
@@ -223,6 +227,17 @@ impl MapStreams {
     /// Returns the newest input of netmaps, without waiting for the latest changes.
     pub fn newest_netmap_input(&self) -> Arc<NetmapInput> {
         self.inner.context.feed.netmap_input()
+    }
+
+    /// Returns the last known findings about the budgets of the policy in force, and updates them in
+    /// the background.
+    pub fn budget_findings(&self) -> Vec<Finding> {
+        let input = self.newest_netmap_input();
+        let Some(version) = input.state.policy().map(|policy| policy.version) else {
+            return Vec::new();
+        };
+        let cpu = self.inner.context.cluster.cpu().clone();
+        self.inner.budget_findings.get(version, cpu, move || budget_findings::search(&input))
     }
 
     /// Returns the input of netmaps as of this log index of a change or later; `None` when the

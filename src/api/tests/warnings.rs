@@ -1,5 +1,7 @@
 //! Warnings in the status of the cluster.
 
+use std::time::Duration;
+
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_state::testing::op;
 use serde_json::{Value, json};
@@ -131,6 +133,11 @@ async fn a_stored_grant_that_netmaps_leave_out_is_named() {
     let app = json!({"example.com/big": ["x".repeat(100_000)]});
     let policy = json!({"grants": [{"src": ["*"], "dst": vec!["alice@"; 1000], "app": app}]});
     tailnet.propose(op::set_policy(&policy.to_string())).await;
+    let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
+    while !status(&tailnet).await["findings"].to_string().contains("policy_rules_omitted") {
+        assert!(tokio::time::Instant::now() < deadline, "the status has no warning");
+        tokio::task::yield_now().await;
+    }
     for response in [status(&tailnet).await, tailnet.call("GET", "/policy", None).await.1] {
         let warnings = response["warnings"].to_string();
         assert!(warnings.contains("the netmap of node 1 leaves out grants[0]"), "{warnings}");

@@ -64,7 +64,7 @@ async fn status(call: Call, _: Path<0>, _: NoBody) -> ApiResult<ClusterReport> {
 pub async fn cluster_report(cluster: &Cluster, streams: &MapStreams) -> ClusterReport {
     let mut report = cluster.report();
     nodes::add_findings(&mut report, streams);
-    report.add_findings(nodes::budget_findings(streams).await);
+    report.add_findings(streams.budget_findings());
     report.add_findings(dns::warnings(cluster).await);
     report
 }

@@ -7,8 +7,6 @@ use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_netmap::NetmapInput;
 use hydrascale_types::{Finding, FindingCode};
 
-use crate::blocking::run_blocking;
-
 /// Maximum number of nodes that are named for one kind of problem.
 const NODES_MAX: usize = 10;
 
@@ -25,28 +23,6 @@ pub(super) fn add_findings(report: &mut ClusterReport, streams: &MapStreams) {
         report.add_findings([Finding::new(FindingCode::NetmapRefused, subject, problem)]);
     }
     add_funnel_problems(report, &input);
-}
-
-/// Returns the findings about a policy that exceeds a budget.
-pub(super) async fn budget_findings(streams: &MapStreams) -> Vec<Finding> {
-    let input = streams.newest_netmap_input();
-    if input.state.policy().is_none() {
-        return Vec::new();
-    }
-    let find = move || -> Vec<Finding> {
-        let over =
-            input.engine.budget_warning().map(|problem| (FindingCode::PolicyOverBudget, problem));
-        let omissions = input
-            .engine
-            .omissions()
-            .into_iter()
-            .map(|problem| (FindingCode::PolicyRulesOmitted, problem));
-        omissions
-            .chain(over)
-            .map(|(code, problem)| Finding::new(code, "policy", format!("policy: {problem}")))
-            .collect()
-    };
-    run_blocking(find).await.unwrap_or_default()
 }
 
 /// Adds one line for each kind of problem. That of a single node is only a notice: any user can turn
