@@ -32,6 +32,10 @@ use crate::limits::request_limit::limit_requests;
 
 /// Pause after a failed accept, for example for lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// Time after which the kernel closes a connection whose client accepts no data, which frees the
+/// response. A node gives up on a silent map stream after the same time.
+#[cfg(target_os = "linux")]
+const UNREAD_TIMEOUT: Duration = Duration::from_secs(120);
 /// First byte of a TLS connection. No HTTP request starts with it.
 const TLS_HANDSHAKE: u8 = 0x16;
 /// Number of bytes that are searched for a ClientHello; one with post-quantum keys has about 2,000.
@@ -135,6 +139,8 @@ async fn identify_and_serve<F: Future<Output = ()>>(
 fn tune(tcp: &TcpStream) -> io::Result<()> {
     #[cfg(target_os = "linux")]
     socket2::SockRef::from(tcp).set_tcp_notsent_lowat(UNSENT_BYTES_MAX)?;
+    #[cfg(target_os = "linux")]
+    socket2::SockRef::from(tcp).set_tcp_user_timeout(Some(UNREAD_TIMEOUT))?;
     tcp.set_nodelay(true)
 }
 
