@@ -195,13 +195,18 @@ async fn serve(
     let caller = Box::pin(caller.with_owned_tags(&api.cluster, &attempt.state_for([]))).await;
     let (parts, body) = request.into_parts();
     api.record_visit(route, &parts.extensions).await;
+    let is_read = parts.method.is_safe();
     let request = Request::from_parts(parts, body);
     let handle = |request| authorize::run(api, &attempt, &caller, route, request, next);
     let run = Box::pin(async {
         let _turn = api.wait_for_turn(route).await;
         recheck::run(api, &caller, request, handle).await
     });
-    api.limits.run(&api.limited_as(&caller.name), route.is_expensive, run).await
+    let response = api.limits.run(&api.limited_as(&caller.name), route.is_expensive, run).await;
+    match &api.response_budget {
+        Some(budget) => api.limits.charge(budget, is_read, response),
+        None => response,
+    }
 }
 
 /// Responds to a request whose caller could not be identified.

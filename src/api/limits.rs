@@ -1,10 +1,11 @@
 //! Limits that result in status 429. With valid credentials, each caller has separate limits, so
-//! that no caller can lock out another.
+//! that no caller can lock out another. Only the budget for large responses is shared, by the
+//! callers of an additional tailnet.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::num::NonZeroU32;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody as _};
@@ -40,12 +41,27 @@ const UNKNOWN_CREDENTIALS: Quota = Quota::per_second(NonZeroU32::new(10).expect(
     .allow_burst(NonZeroU32::new(200).expect("not zero"));
 /// Maximum number of sources with a rate of their own; further ones share one.
 const SOURCES_MAX: usize = 4096;
+/// Maximum size of the unread responses of an additional tailnet: a dozen lists of 10,000 nodes.
+const RESPONSE_BYTES_MAX: u32 = 128 << 20;
+/// Size up to which a response is always sent. The limits on connections bound these.
+const SMALL_RESPONSE_BYTES: u32 = 64 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
 enum Limit {
     Requests,
     ExpensiveRequests,
     UnknownCredentials,
+    ResponseBytes,
+}
+
+/// Bytes that the large responses of a tailnet may occupy until they are sent. Clones share them.
+#[derive(Clone)]
+pub(super) struct ResponseBudget(Arc<Semaphore>);
+
+impl Default for ResponseBudget {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(RESPONSE_BYTES_MAX as usize)))
+    }
 }
 
 struct Slots {
@@ -58,6 +74,7 @@ pub(super) struct Admission {
     _slots: Arc<Slots>,
     _request: OwnedSemaphorePermit,
     _expensive: Option<OwnedSemaphorePermit>,
+    response_bytes: OnceLock<OwnedSemaphorePermit>,
 }
 
 tokio::task_local! {
@@ -147,6 +164,36 @@ impl ApiLimits {
         response.map(|body| Body::new(body.map_frame(attach)))
     }
 
+    /// Charges a response of [`Self::run`] to `budget` until its bytes are freed, or replaces it with
+    /// an error. A stream of unknown length is free, because it is produced as the client reads.
+    pub(super) fn charge(
+        &self,
+        budget: &ResponseBudget,
+        is_read: bool,
+        response: Response,
+    ) -> Response {
+        let header = response.headers().get(CONTENT_LENGTH);
+        let length = header.and_then(|value| value.to_str().ok()?.parse::<u64>().ok()).unwrap_or(0);
+        // A response of any size fits, and leaves room for others.
+        let bytes = u32::try_from(length).unwrap_or(u32::MAX).min(RESPONSE_BYTES_MAX / 2);
+        if bytes <= SMALL_RESPONSE_BYTES {
+            return response;
+        }
+        let Ok(permit) = Arc::clone(&budget.0).try_acquire_many_owned(bytes) else {
+            let error = self.refuse(Limit::ResponseBytes);
+            if is_read {
+                return error.into_response();
+            }
+            let status = response.status();
+            let detail = format!("the request ended with status {status}, but {error}");
+            return ApiError::new(ErrorKind::OutcomeUnknown, detail).into_response();
+        };
+        if let Some(admission) = response.extensions().get::<Arc<Admission>>() {
+            admission.response_bytes.get_or_init(|| permit);
+        }
+        response
+    }
+
     async fn admit(&self, caller: &str, is_expensive: bool) -> Result<Admission, ApiError> {
         let slots = self.slots(caller);
         let request = Arc::clone(&slots.requests)
@@ -157,7 +204,12 @@ impl ApiLimits {
             let turn = timeout(EXPENSIVE_WAIT, Arc::clone(&slots.expensive).acquire_owned()).await;
             expensive = turn.map_err(|_| self.refuse(Limit::ExpensiveRequests))?.ok();
         }
-        Ok(Admission { _slots: slots, _request: request, _expensive: expensive })
+        Ok(Admission {
+            _slots: slots,
+            _request: request,
+            _expensive: expensive,
+            response_bytes: OnceLock::new(),
+        })
     }
 
     fn slots(&self, caller: &str) -> Arc<Slots> {
@@ -209,10 +261,49 @@ impl ApiLimits {
             Limit::ExpensiveRequests => {
                 format!("{EXPENSIVE_MAX} of your expensive requests still run; wait for them")
             }
+            Limit::ResponseBytes => format!(
+                "the response exceeds what is left of the tailnet's {} MiB for unread responses \
+                 (response_bytes); read the earlier ones or close their connections",
+                RESPONSE_BYTES_MAX >> 20
+            ),
             Limit::UnknownCredentials => {
                 "too many invalid credentials; check yours and try again later".to_owned()
             }
         };
         ApiError::new(ErrorKind::TooManyRequests, detail)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use axum::http::StatusCode;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn unread_responses_of_many_keys_do_not_pin_unbounded_memory() {
+        let limits = &ApiLimits::default();
+        let budget = &ResponseBudget::default();
+        let zeros = &Bytes::from(vec![0_u8; 200 << 20]);
+        let send = move |key: &'static str, is_read: bool, length: usize| async move {
+            let handler = ready(zeros.slice(..length).into_response());
+            limits.charge(budget, is_read, limits.run(key, false, handler).await)
+        };
+        let export = send("a", true, 200 << 20).await;
+        assert_eq!(export.status(), StatusCode::OK);
+        // Like hyper, keep the frame and drop the body.
+        let mut body = send("b", true, 64 << 20).await.into_body();
+        let queued = body.frame().await.unwrap().unwrap();
+        drop(body);
+
+        assert_eq!(send("c", true, 1 << 20).await.status(), StatusCode::TOO_MANY_REQUESTS);
+        assert_eq!(send("c", false, 1 << 20).await.status(), StatusCode::GATEWAY_TIMEOUT);
+        assert_eq!(send("c", false, 1000).await.status(), StatusCode::OK);
+        assert_eq!(limits.metrics.hits.get(Limit::ResponseBytes), 2);
+
+        drop(queued);
+        assert_eq!(send("c", true, 1 << 20).await.status(), StatusCode::OK);
     }
 }

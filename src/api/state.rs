@@ -15,7 +15,7 @@ use tokio::sync::Mutex;
 
 use super::additional::{Additional, Operator};
 use super::error::{ApiError, ErrorKind};
-use super::limits::ApiLimits;
+use super::limits::{ApiLimits, ResponseBudget};
 use crate::v1::inventory::Chunks;
 use crate::v1::node_list::NodeList;
 
@@ -49,6 +49,8 @@ pub struct ApiState {
     pub server_url: Arc<str>,
     /// Limits of the callers.
     pub limits: Arc<ApiLimits>,
+    /// Only an additional tailnet has one.
+    pub(super) response_budget: Option<ResponseBudget>,
     /// Keys of the issuers of federated identities.
     pub issuers: Arc<Issuers>,
     pub(super) node_list: NodeList,
@@ -74,6 +76,7 @@ impl ApiState {
             oidc: Reloadable::default(),
             server_url: Arc::default(),
             limits: Arc::default(),
+            response_budget: None,
             issuers: Arc::new(webhooks.issuers()),
             node_list: NodeList::default(),
             inventory: Arc::default(),
