@@ -7,14 +7,14 @@ use std::sync::Arc;
 use hydrascale_proto::state::v1::caller::Credential;
 use hydrascale_proto::state::v1::dependency::Part;
 use hydrascale_proto::state::v1::{OauthClientRow, ScimId, Section};
-use hydrascale_types::{NodeId, TailnetId, Timestamp, UserId};
+use hydrascale_types::{NodeId, TailnetId, UserId};
 
 use crate::tables::Codec;
 use crate::tables::convert::settings_to_proto;
 use crate::{ApiKey, Authority, Node, Service, State};
 
-/// Hash of a sequence of lists.
-pub(crate) struct Digest(blake3::Hasher);
+/// Sequence of lists. It is hashed in one piece, which is much faster than value by value.
+pub(crate) struct Digest(Vec<u8>);
 
 impl Digest {
     pub(super) fn of<'a>(
@@ -22,12 +22,12 @@ impl Digest {
         caller: Option<&Credential>,
         parts: impl IntoIterator<Item = &'a Part>,
     ) -> [u8; 32] {
-        let mut digest = Self(blake3::Hasher::new());
+        let mut digest = Self(Vec::new());
         digest.caller(state, caller);
         for part in parts {
             digest.part(state, part);
         }
-        digest.0.finalize().into()
+        blake3::hash(&digest.0).into()
     }
 
     fn caller(&mut self, state: &State, credential: Option<&Credential>) {
@@ -112,12 +112,12 @@ impl Digest {
     }
 
     fn node(&mut self, node: &Node) {
-        self.values([&node.given_name, &node.hostname]);
-        self.values(node.user_id.map(|id| id.0));
-        self.values(&node.tags);
-        self.values(node.ipv4);
-        self.values(node.ipv6);
-        self.values(node.expires_at.map(Timestamp::unix_ms));
+        self.slices([&node.given_name, &node.hostname]);
+        self.slices(node.user_id.map(|id| id.0.to_be_bytes()));
+        self.slices(&node.tags);
+        self.slices(node.ipv4.map(|ip| ip.octets()));
+        self.slices(node.ipv6.map(|ip| ip.octets()));
+        self.slices(node.expires_at.map(|at| at.unix_ms().to_be_bytes()));
     }
 
     fn service(&mut self, service: &Service) {
@@ -131,6 +131,10 @@ impl Digest {
         self.list(values, |digest, value| digest.bytes(value.to_string().as_bytes()));
     }
 
+    fn slices(&mut self, values: impl IntoIterator<Item: AsRef<[u8]>>) {
+        self.list(values, |digest, value| digest.bytes(value.as_ref()));
+    }
+
     fn rows<'a, R: Codec + 'a>(&mut self, rows: impl IntoIterator<Item = &'a Arc<R>>) {
         self.list(rows, |digest, row| digest.row(&**row));
     }
@@ -141,14 +145,14 @@ impl Digest {
 
     fn list<T>(&mut self, items: impl IntoIterator<Item = T>, add: impl Fn(&mut Self, T)) {
         for item in items {
-            self.0.update(&[1]);
+            self.0.push(1);
             add(self, item);
         }
-        self.0.update(&[0]);
+        self.0.push(0);
     }
 
     fn bytes(&mut self, bytes: &[u8]) {
-        self.0.update(&(bytes.len() as u64).to_be_bytes());
-        self.0.update(bytes);
+        self.0.extend_from_slice(&(bytes.len() as u64).to_be_bytes());
+        self.0.extend_from_slice(bytes);
     }
 }
