@@ -132,7 +132,8 @@ async fn from_postgres(context: Context) -> Result<()> {
     tailnet.kill_leader().await?;
     for format in ["plain", "custom", "tar", "directory"] {
         let again = tailnet.administer(&import(&postgres.dump(format).await?)).await?;
-        for (kind, count) in [("users", 3), ("nodes", 7), ("preAuthKeys", 3), ("apiKeys", 1)] {
+        // At any moment, the leader may delete the third pre-auth key, which was revoked long ago.
+        for (kind, count) in [("users", 3), ("nodes", 7), ("preAuthKeys", 2), ("apiKeys", 1)] {
             ensure!(
                 again["counts"][kind]["unchanged"].as_u64() >= Some(count),
                 "{format}: {again}"
