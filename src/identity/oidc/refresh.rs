@@ -85,6 +85,10 @@ pub(super) struct Refresh<'a> {
 }
 
 impl Refresh<'_> {
+    pub(super) fn user_id(&self) -> UserId {
+        self.user.id
+    }
+
     pub(super) async fn run(&mut self) -> Result<Outcome, Failure> {
         let sso = self.sso;
         let config = &self.provider.config;

@@ -66,14 +66,17 @@ impl Sso {
     }
 
     /// A few refusals can be the first of many, if all sessions were ended late in the round. The
-    /// first confirmed user is then refused too, and all confirmed users are asked again.
+    /// first confirmed user is then refused too, and all confirmed users are asked again. So are the
+    /// users whose refresh failed, because their session may have ended halfway through it.
     async fn recheck_users<'a>(&'a self, provider: &'a Provider, round: &mut Round<'a>) {
         let refused = round.refused.len();
-        if refused == 0 || round.confirmed.is_empty() || round.has_many_refusals() {
+        if refused == 0 || round.has_many_refusals() {
             return;
         }
-        let first = round.confirmed.remove(0);
-        self.ask(provider, vec![first], round).await;
+        let first = (!round.confirmed.is_empty()).then(|| round.confirmed.remove(0));
+        let failed = round.failed.drain(..).map(|(refresh, _)| refresh.user_id());
+        let users = Vec::from_iter(failed.chain(first));
+        self.ask(provider, users, round).await;
         if round.refused.len() > refused {
             let others = std::mem::take(&mut round.confirmed);
             self.ask(provider, others, round).await;

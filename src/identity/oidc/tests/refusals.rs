@@ -104,6 +104,17 @@ async fn a_sign_out_of_all_late_in_a_round_is_not_taken_for_that_of_one_person()
 }
 
 #[tokio::test]
+async fn a_sign_out_of_all_between_token_and_userinfo_suspends_no_user() {
+    let portal = start("").await;
+    portal.provider.lock().refreshes_left = 2;
+    portal.provider.lock().accounts.clear();
+    portal.provider.lock().user_info.0 = 401;
+    let _ = portal.sso.refresh_all(&portal.sso.providers()[0]).await;
+    assert_eq!(clients(&portal), ["runs"; 3]);
+    assert!(users(&portal).iter().all(|user| user.must_log_in_by().is_some()));
+}
+
+#[tokio::test]
 async fn setting_the_time_back_does_not_extend_the_grace_period() {
     let portal = start("").await;
     refuse(&portal, &TOKENS, "Stale token").await;
