@@ -23,7 +23,7 @@ use tokio::task::JoinHandle;
 
 pub use self::account::Account;
 use self::account::thread_time;
-use self::contention::Contention;
+use self::contention::{Contention, pause_weight};
 use self::executor::{Executor, Kind};
 use crate::blocking::spawn_shared;
 use crate::pool::Pool;
@@ -68,7 +68,7 @@ impl CpuShare {
             let new_blocking = || {
                 Arc::new(Blocking {
                     runtime: runtime.clone(),
-                    permits: Semaphore::new(BLOCKING_THREADS_MIN.max(*PROCESSORS)),
+                    permits: Semaphore::new(Blocking::threads_max()),
                     account: Arc::clone(&account),
                 })
             };
@@ -136,13 +136,14 @@ pub fn is_on_own_threads() -> bool {
 }
 
 /// Runs and charges `work`. If the account was overdrawn, the thread then makes way for others.
-fn run_fairly<T>(account: &Account, work: impl FnOnce() -> T) -> T {
+/// `weight` multiplies its pause.
+fn run_fairly<T>(account: &Account, weight: u32, work: impl FnOnce() -> T) -> T {
     if !account.is_overdrawn() {
         return account.measure(work);
     }
     let before = thread_time();
     let result = account.measure(work);
-    match CONTENTION.pause_after(thread_time().saturating_sub(before), Instant::now()) {
+    match CONTENTION.pause_after(thread_time().saturating_sub(before) * weight, Instant::now()) {
         Some(pause) => thread::sleep(pause),
         None => thread::yield_now(),
     }
@@ -158,6 +159,10 @@ pub(crate) struct Blocking {
 }
 
 impl Blocking {
+    fn threads_max() -> usize {
+        BLOCKING_THREADS_MIN.max(*PROCESSORS)
+    }
+
     /// Returns the threads of the tailnet to which the running future belongs.
     pub(crate) fn current() -> Option<Arc<Self>> {
         CURRENT.with_borrow(Clone::clone)
@@ -174,7 +179,8 @@ impl Blocking {
             let this = Arc::clone(&self);
             let working = pool.spawn(move || {
                 let _entered = this.runtime.enter();
-                run_fairly(&this.account, work)
+                let threads = Self::threads_max() - this.permits.available_permits();
+                run_fairly(&this.account, pause_weight(threads, *PROCESSORS), work)
             });
             match joined(working.await) {
                 Some(result) => result,

@@ -38,9 +38,21 @@ impl Contention {
     }
 }
 
+/// Returns the factor for the pauses of concurrent threads, with which they together use no more than
+/// one thread for every two processors would.
+pub(super) fn pause_weight(threads: usize, processors: usize) -> u32 {
+    u32::try_from(threads.div_ceil(processors.div_ceil(2))).unwrap_or(u32::MAX)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn more_threads_do_not_give_a_busy_tailnet_more_of_a_small_host() {
+        assert_eq!([1, 2, 4].map(|threads| pause_weight(threads, 2)), [1, 2, 4]);
+        assert_eq!([1, 8, 16].map(|threads| pause_weight(threads, 16)), [1, 1, 2]);
+    }
 
     #[test]
     fn a_busy_tailnet_pauses_only_while_others_wait_for_a_processor() {

@@ -95,7 +95,7 @@ impl Executor {
         }
         CURRENT.set(Some(Arc::clone(&self.blocking)));
         while self.keeps_thread() {
-            run_fairly(&self.account, || self.work_for_slice());
+            run_fairly(&self.account, 1, || self.work_for_slice());
         }
         CURRENT.set(None);
     }
