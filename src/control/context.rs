@@ -19,7 +19,8 @@ use super::limits;
 use super::login_watch::LoginWatch;
 use super::metrics::{ControlMetrics, Limit};
 use super::options::ControlOptions;
-use crate::limits::pacer::{Pacer, names_protocol};
+use crate::limits::handshake_rate::HandshakeRate;
+use crate::limits::pacer::Pacer;
 use crate::limits::rate_limits::{LoginLimiter, NodeLimiter, SourceLimiter};
 use crate::limits::read_rounds::ReadRounds;
 use crate::lock::limits::LockLimiter;
@@ -60,6 +61,7 @@ struct ThisReplica {
     metrics: ControlMetrics,
     source_limiter: SourceLimiter,
     unknown_source_limiter: SourceLimiter,
+    handshake_rate: HandshakeRate,
     tls_pacer: Pacer,
     web_tls_pacer: Pacer,
     noise_pacer: Pacer,
@@ -85,6 +87,7 @@ impl Control {
         let replica = ThisReplica {
             source_limiter: SourceLimiter::new(metrics.clone()),
             unknown_source_limiter: SourceLimiter::of_unknown_sources(metrics.clone()),
+            handshake_rate: HandshakeRate::default(),
             tls_pacer: Pacer::default(),
             web_tls_pacer: Pacer::default(),
             noise_pacer: Pacer::default(),
@@ -179,10 +182,14 @@ impl Control {
         &self.inner.cluster
     }
 
-    /// Returns the pacer of the TLS handshake that starts with these bytes. Browsers and API clients
+    pub(super) fn handshake_rate(&self) -> &HandshakeRate {
+        &self.inner.replica.handshake_rate
+    }
+
+    /// Returns the pacer of a TLS handshake. Browsers and API clients (`is_web`)
     /// have their own, so that an administrator does not wait for a storm of nodes.
-    pub(super) fn tls_pacer(&self, first_bytes: &[u8]) -> &Pacer {
-        match names_protocol(first_bytes) {
+    pub(super) fn tls_pacer(&self, is_web: bool) -> &Pacer {
+        match is_web {
             true => &self.inner.replica.web_tls_pacer,
             false => &self.inner.replica.tls_pacer,
         }

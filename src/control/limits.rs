@@ -2,6 +2,7 @@
 //! `hydrascale_client_limit_hits_total{limit}`. The limits on connections depend on the host
 //! (`server/listeners/capacity.rs`).
 
+pub(crate) mod handshake_rate;
 pub(crate) mod overload;
 pub(crate) mod pacer;
 pub(crate) mod rate_limits;

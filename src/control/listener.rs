@@ -18,7 +18,7 @@ use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
@@ -28,6 +28,7 @@ use super::limits::{
     UNSENT_BYTES_MAX,
 };
 use super::metrics::Limit;
+use crate::limits::pacer::names_protocol;
 use crate::limits::request_limit::limit_requests;
 
 /// Pause after a failed accept, for example for lack of file descriptors.
@@ -166,7 +167,7 @@ async fn serve_tcp(
     if is_tls && let Transport::PlainOr(take) = &transport {
         return take(tcp, connection);
     }
-    if is_tls && !wait_for_tls_turn(&control, &tcp).await {
+    if is_tls && !wait_for_tls_turn(&control, &tcp, &connection).await {
         return control.metrics().limit_hit(Limit::Overload);
     }
     let socket;
@@ -206,14 +207,26 @@ async fn first_byte(control: &Control, tcp: &TcpStream, limit: Duration) -> Opti
 }
 
 /// Waits until the TLS handshake may start. Returns false if that takes too long.
-async fn wait_for_tls_turn(control: &Control, tcp: &TcpStream) -> bool {
-    let pacer = {
+async fn wait_for_tls_turn(control: &Control, tcp: &TcpStream, connection: &Connection) -> bool {
+    let is_web = {
         let mut first_bytes = vec![0; CLIENT_HELLO_BYTES];
         let len = tcp.peek(&mut first_bytes).await.unwrap_or(0);
         first_bytes.truncate(len);
-        control.tls_pacer(&first_bytes)
+        names_protocol(&first_bytes)
     };
-    timeout(TLS_WAIT_MAX, pacer.wait()).await.is_ok()
+    let pacer = control.tls_pacer(is_web);
+    let queued_at = Instant::now();
+    let turn = async {
+        // A storm is queued here before it causes the contention that delays it.
+        pacer.wait().await;
+        let delay = control.handshake_delay(connection, is_web, queued_at.elapsed());
+        if !delay.is_zero() {
+            control.metrics().limit_hit(Limit::HandshakeRate);
+            tokio::time::sleep(delay).await;
+            pacer.wait().await;
+        }
+    };
+    timeout(TLS_WAIT_MAX, turn).await.is_ok()
 }
 
 /// Serves the stream that results from `handshake`, if there is one.

@@ -22,6 +22,8 @@ pub enum Limit {
     AnonymousRequests,
     /// `HANDSHAKE_TIMEOUT`
     HandshakeTime,
+    /// TLS handshakes that `handshake_rate` has delayed
+    HandshakeRate,
     /// `BODY_BYTES_MAX` and `VERIFY_BODY_BYTES_MAX`
     BodyBytes,
     /// `BODY_TIMEOUT`

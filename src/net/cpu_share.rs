@@ -14,7 +14,7 @@ use std::cell::RefCell;
 use std::future::pending;
 use std::sync::{Arc, LazyLock};
 use std::thread::{self, available_parallelism};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures::future::Either;
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -133,6 +133,12 @@ impl CpuShare {
 /// Returns true in a future that runs on the threads of a tailnet.
 pub fn is_on_own_threads() -> bool {
     CURRENT.with_borrow(Option::is_some)
+}
+
+/// Returns true if a request of a tailnet within its share has waited for a processor in the last
+/// `period`.
+pub fn was_contended(period: Duration) -> bool {
+    CONTENTION.occurred_within(period, Instant::now())
 }
 
 /// Runs and charges `work`. If the account was overdrawn, the thread then makes way for others.

@@ -31,10 +31,13 @@ impl Contention {
         }
     }
 
+    pub(super) fn occurred_within(&self, period: Duration, now: Instant) -> bool {
+        self.0.lock().is_some_and(|at| now < at + period)
+    }
+
     /// Returns the pause of a thread that has used this processor time beyond its share.
     pub(super) fn pause_after(&self, used: Duration, now: Instant) -> Option<Duration> {
-        let is_contended = self.0.lock().is_some_and(|at| now < at + MEMORY);
-        is_contended.then(|| (used * PAUSE_FACTOR).min(PAUSE_MAX))
+        self.occurred_within(MEMORY, now).then(|| (used * PAUSE_FACTOR).min(PAUSE_MAX))
     }
 }
 

@@ -1,5 +1,4 @@
 use std::sync::mpsc;
-use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::runtime::Builder;
