@@ -9,6 +9,7 @@ use futures::future::select_all;
 use hydrascale_kit::cluster::Cluster;
 use hydrascale_kit::fleet::{self, Fleet, Plan, Policy, Start};
 use hydrascale_kit::load::Figure;
+use hydrascale_kit::noise::Server;
 use hydrascale_kit::rest::Rest;
 use serde_json::json;
 use tokio::time::sleep;
@@ -45,12 +46,13 @@ async fn measure(bench: &Bench) -> Result<Vec<Sample>> {
     let (revoker, [reads, writes]) = observe(&cluster, &key, REVOCATIONS).await?;
 
     let seconds = bench.seconds(SECONDS);
+    let servers = fleet::servers(&cluster.certificate(), &noisy.servers).await?;
     let pids = cluster.pids();
     let begin = Instant::now();
     sleep(seconds).await;
     let middle = Instant::now();
     revoker.begin();
-    let work = overload(&cluster, &noisy, seconds);
+    let work = overload(servers, &noisy, seconds);
     let policies = bench.profiled(WORKLOAD, &pids, work).await??;
     let end = Instant::now();
 
@@ -101,10 +103,10 @@ pub(super) async fn observe(
 }
 
 /// Sends storms and policies for `duration`. Returns the number of accepted policies.
-pub(super) async fn overload(cluster: &Cluster, rest: &Rest, duration: Duration) -> Result<u32> {
+pub(super) async fn overload(servers: Vec<Server>, rest: &Rest, duration: Duration) -> Result<u32> {
     let key = rest.user_with_key("people", json!({ "reusable": true }));
     let plan = Plan {
-        servers: fleet::servers(&cluster.certificate(), &rest.servers).await?,
+        servers,
         policy: Policy::AllowAll,
         auth_keys: vec![key.await?],
         size: NODES,

@@ -123,7 +123,7 @@ impl Provider<'_> {
             let pids = cluster.pids();
             tokio::select! {
                 Err(error) = watch_memory(cluster, &mut growth) => Err(error),
-                done = bench.profiled(attack.name(), &pids, tenant.run(attack)) => done?,
+                done = bench.profiled(attack.name(), &pids, tenant.attack(attack)) => done?,
             }
         };
         let loaded = self.observe(attack.revocations(), Box::pin(work)).await?;
@@ -142,6 +142,7 @@ impl Provider<'_> {
                 "1",
             ),
             Figure::new("elections", (cluster.term().await? - term) as f64, "1"),
+            Figure::new("joins", shown["usage"]["nodes"].as_f64().unwrap_or_default(), "1"),
             mib("memory growth", growth),
             mib("stored", stored("usage")),
             mib("stored quota", stored("quotas")),

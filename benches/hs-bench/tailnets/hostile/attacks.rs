@@ -21,7 +21,7 @@ const CONNECTIONS_MAX: usize = 12_000;
 /// Number of OAuth clients and federated identities that a tailnet can have.
 const CLIENTS: usize = 512;
 
-impl Tenant<'_> {
+impl Tenant {
     pub(super) fn run(&self, attack: Attack) -> LocalBoxFuture<'_, Result<()>> {
         match attack {
             Attack::Tags => self.tag_chain().boxed_local(),
@@ -237,7 +237,7 @@ impl Tenant<'_> {
     }
 
     async fn storms(&self) -> Result<()> {
-        let policies = overload(self.cluster, &self.rest, self.duration).await?;
+        let policies = overload(self.servers.clone(), &self.rest, self.duration).await?;
         self.report("large policies beside join storms", policies as usize, None);
         Ok(())
     }

@@ -1,26 +1,31 @@
 //! Administrator of the hostile tailnet, with the operations that the attacks share.
 
+use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use hydrascale_kit::cluster::Cluster;
-use hydrascale_kit::fleet;
 use hydrascale_kit::noise::{CAPVER, Connection, Identity, Registration, Server, fetch_server_key};
 use hydrascale_kit::rest::Rest;
+use hydrascale_kit::{Context, fleet};
+use rustix::process::{getpriority_process, setpriority_process};
 use serde_json::{Value, json};
+use tokio::runtime::Runtime;
+use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use super::SECONDS;
+use super::{Attack, SECONDS};
 use crate::bench::Bench;
 use crate::tailnets::fairness::client;
 
 /// Pause after a refusal, so that the load generator does not take a processor.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// Nice value of the load generator: between the replicas' normal threads and their low-priority ones.
+const NICE: i32 = 10;
 
 /// Client of a tailnet's API and of the client port.
-pub(super) struct Tenant<'a> {
-    bench: &'a Bench,
-    pub(super) cluster: &'a Cluster,
+pub(super) struct Tenant {
+    context: Context,
     pub(super) rest: Rest,
     pub(super) servers: Vec<Server>,
     server_key: [u8; 32],
@@ -28,18 +33,41 @@ pub(super) struct Tenant<'a> {
     pub(super) duration: Duration,
 }
 
-impl<'a> Tenant<'a> {
-    pub(super) async fn new(bench: &'a Bench, cluster: &'a Cluster, key: &str) -> Result<Self> {
+impl Tenant {
+    pub(super) async fn new(bench: &Bench, cluster: &Cluster, key: &str) -> Result<Self> {
         let rest = client(cluster, key).await?;
         let servers = fleet::servers(&cluster.certificate(), &rest.servers).await?;
         let server_key = fetch_server_key(&servers[0]).await?;
-        Ok(Self { bench, cluster, rest, servers, server_key, duration: bench.seconds(SECONDS) })
+        let context = bench.context().clone();
+        Ok(Self { context, rest, servers, server_key, duration: bench.seconds(SECONDS) })
+    }
+
+    /// Runs an attack on threads with a lower priority, because a real attacker uses the processors
+    /// of another host. Dropping the future stops the attack.
+    pub(super) async fn attack(self, attack: Attack) -> Result<()> {
+        let (mut sender, result) = oneshot::channel();
+        thread::spawn(move || {
+            let outcome = self.block_on(attack, sender.closed());
+            let _ = sender.send(outcome);
+        });
+        result.await?
+    }
+
+    fn block_on(&self, attack: Attack, stop: impl Future<Output = ()>) -> Result<()> {
+        // On Linux, this applies to the calling thread and to the threads that it starts.
+        setpriority_process(None, NICE.max(getpriority_process(None)?))?;
+        Runtime::new()?.block_on(async {
+            tokio::select! {
+                done = self.run(attack) => done,
+                () = stop => Ok(()),
+            }
+        })
     }
 
     /// Prints how much of an input the server has accepted.
     pub(super) fn report(&self, what: &str, accepted: usize, refusal: Option<anyhow::Error>) {
         let reason = refusal.map(|error| format!("; refused: {error:#}")).unwrap_or_default();
-        self.bench.context().step(&format!("{what}: {accepted}{reason:.300}"));
+        self.context.step(&format!("{what}: {accepted}{reason:.300}"));
     }
 
     /// Sends an input of size `wanted`, or else of nearly the largest size that is accepted, which
