@@ -22,8 +22,8 @@ use super::{as_operator, create_with_key, memory};
 use crate::bench::{Bench, Sample, Side};
 use crate::storm::OPTIONS;
 
-/// Duration of the quiet period, and of each attack after its preparation.
-const SECONDS: Duration = Duration::from_secs(8);
+/// Duration of the quiet period, and of each attack after its preparation: 1,000 calls for a p99.
+const SECONDS: Duration = Duration::from_secs(20);
 /// Resident memory of a replica at which the row stops, to protect the machine.
 const MEMORY_MAX: u64 = 3 << 30;
 const MEMORY_INTERVAL: Duration = Duration::from_millis(100);
@@ -60,7 +60,7 @@ impl Attack {
 
     /// Returns a number of revocations, at two per second, that outlasts the attack.
     const fn revocations(self) -> usize {
-        if matches!(self, Self::Routes | Self::All) { 240 } else { 60 }
+        if matches!(self, Self::Routes | Self::All) { 480 } else { 120 }
     }
 }
 

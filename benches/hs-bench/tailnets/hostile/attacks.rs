@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use data_encoding::BASE64URL_NOPAD;
@@ -230,7 +231,7 @@ impl Tenant {
                 forms.iter().map(|form| rest.post_oauth("/token-exchange", form.clone()));
             let statuses = join_all(requests).await;
             ensure!(statuses.iter().flatten().any(|status| *status == 401), "no token was checked");
-            sleep(self.duration / 8).await;
+            sleep(Duration::from_secs(1)).await;
             Ok(())
         };
         self.repeat("rounds of token exchanges", round).await
