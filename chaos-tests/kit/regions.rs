@@ -5,7 +5,7 @@ use std::{
     path::PathBuf,
 };
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 
 use crate::balancer::Balancer;
 use crate::clients::{ClientOptions, Tailscaled};
@@ -13,6 +13,7 @@ use crate::cluster::{Cluster, Options, Tls};
 use crate::network::address::{CLIENT_PORT, CONTROL_NAME, replica_ip};
 use crate::network::netns;
 use crate::network::sites::{self, A, B, C, Network, Site};
+use crate::noise::{CAPVER, Connection, Identity, MapStream, Registration, fetch_server_key};
 use crate::observer::Observer;
 use crate::program::Program;
 use crate::rest::Rest;
@@ -140,6 +141,24 @@ impl Regions {
     /// Returns the address that the test dials to be a client of the site's balancer or replica.
     pub fn front(&self, site: Site) -> SocketAddr {
         sites::via(site, (self.fronts[site], CLIENT_PORT).into())
+    }
+
+    /// Registers a simulated node, and reads its full map.
+    pub async fn connect(&self, site: Site, hostname: &str) -> Result<(Connection, MapStream)> {
+        let server = self.front(site);
+        let key = fetch_server_key(server).await?;
+        let identity = Identity::generate(&mut rand::rng());
+        let mut connection = Connection::open(server, &key, &identity, CAPVER).await?;
+        let registration = Registration {
+            auth_key: self.auth_key.clone(),
+            hostname: hostname.to_owned(),
+            ..Registration::default()
+        };
+        let answer = connection.register(&registration).await?;
+        ensure!(answer.authorized, "registration refused: {}", answer.error);
+        let mut stream = connection.stream(hostname).await?;
+        stream.next().await?.context("no full map")?;
+        Ok((connection, stream))
     }
 
     /// Adds a host with a web server, and returns the options of a client of `alice` on that host.

@@ -6,9 +6,6 @@ use anyhow::{Context as _, Result, ensure};
 use hydrascale_kit::clients::Tailscaled;
 use hydrascale_kit::cluster::{Options, Tls};
 use hydrascale_kit::network::sites::{A, C};
-use hydrascale_kit::noise::{
-    CAPVER, Connection, Identity, MapStream, Registration, fetch_server_key,
-};
 use hydrascale_kit::program::Program;
 use hydrascale_kit::regions::Regions;
 use tokio::time::{sleep, timeout};
@@ -28,8 +25,8 @@ const HOME: u32 = 3;
 /// Measures the time from a node's report until its peer has read the new endpoint.
 pub(super) async fn endpoint(bench: &Bench, side: Side, entries: usize) -> Result<Vec<f64>> {
     let regions = start(bench, side, Regions::OPTIONS, entries).await?;
-    let (mut laptop, _stream) = connect(&regions, "laptop").await?;
-    let (_, mut peer) = connect(&regions, "peer").await?;
+    let (mut laptop, _stream) = regions.connect(C, "laptop").await?;
+    let (_, mut peer) = regions.connect(C, "peer").await?;
     laptop.update("laptop", HOME, &["192.0.2.1:1"]).await?;
     let mut times = Vec::new();
     for sample in 0..bench.samples(SAMPLES) {
@@ -81,22 +78,4 @@ async fn finish(bench: &Bench, regions: &Regions, times: Vec<Duration>) -> Resul
     bench.context().measured("times", format!("{times:.2?}"));
     ensure!(regions.cluster.leader().await? == A, "the leader has left site A");
     Ok(median_and_slowest(times).into())
-}
-
-/// Registers a simulated node, and reads its full map.
-async fn connect(regions: &Regions, hostname: &str) -> Result<(Connection, MapStream)> {
-    let server = regions.front(C);
-    let key = fetch_server_key(server).await?;
-    let identity = Identity::generate(&mut rand::rng());
-    let mut connection = Connection::open(server, &key, &identity, CAPVER).await?;
-    let registration = Registration {
-        auth_key: regions.auth_key.clone(),
-        hostname: hostname.to_owned(),
-        ..Registration::default()
-    };
-    let answer = connection.register(&registration).await?;
-    ensure!(answer.authorized, "registration refused: {}", answer.error);
-    let mut stream = connection.stream(hostname).await?;
-    stream.next().await?.context("no full map")?;
-    Ok((connection, stream))
 }

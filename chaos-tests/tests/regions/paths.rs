@@ -7,10 +7,7 @@ use futures::future::join_all;
 use hydrascale_kit::clients::Tailscaled;
 use hydrascale_kit::cluster::{Options, Tls};
 use hydrascale_kit::network::address::replica_ip;
-use hydrascale_kit::network::sites::{A, B, C, Network, Site};
-use hydrascale_kit::noise::{
-    CAPVER, Connection, Identity, MapStream, Registration, fetch_server_key,
-};
+use hydrascale_kit::network::sites::{A, B, C, Network};
 use hydrascale_kit::program::Program;
 use hydrascale_kit::regions::{Regions, Setup};
 use hydrascale_kit::{Context, Scenario, scenarios, wait};
@@ -38,8 +35,8 @@ async fn without_quorum(context: Context) -> Result<()> {
     let options = Options { sites: &[A, B, C, A, A], ..Regions::OPTIONS };
     let setup = Setup { replicas: 5, options, ..Setup::default() };
     let regions = Regions::start_on(&context, Network::start(&context)?, setup).await?;
-    let (mut laptop, _stream) = connect(&regions, C, "laptop").await?;
-    let (_, mut peer) = connect(&regions, B, "peer").await?;
+    let (mut laptop, _stream) = regions.connect(C, "laptop").await?;
+    let (_, mut peer) = regions.connect(B, "peer").await?;
     let rest = regions.rest(A).await?;
 
     context.step("sites B and C lose the majority");
@@ -105,21 +102,4 @@ async fn log_in(context: &Context, regions: &Regions, hostname: &str) -> Result<
     client.up(&format!("--auth-key={}", regions.auth_key)).await?;
     context.measured("tailscale up", format!("{:.2?}", begin.elapsed()));
     Ok(client)
-}
-
-/// Registers a simulated node, and reads its full map.
-async fn connect(regions: &Regions, site: Site, hostname: &str) -> Result<(Connection, MapStream)> {
-    let server = regions.front(site);
-    let key = fetch_server_key(server).await?;
-    let identity = Identity::generate(&mut rand::rng());
-    let mut connection = Connection::open(server, &key, &identity, CAPVER).await?;
-    let registration = Registration {
-        auth_key: regions.auth_key.clone(),
-        hostname: hostname.to_owned(),
-        ..Registration::default()
-    };
-    connection.register(&registration).await?;
-    let mut stream = connection.stream(hostname).await?;
-    stream.next().await?.context("no full map")?;
-    Ok((connection, stream))
 }
