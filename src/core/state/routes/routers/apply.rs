@@ -115,14 +115,26 @@ impl Txn<'_> {
     /// Keeps the current primary unless another router has a better health or priority.
     pub(super) fn elect(&mut self, subnets: BTreeSet<IpNet>, before: &State) {
         let mut ranks = BTreeMap::new();
+        let mut last_inputs = None;
+        let mut routers = Vec::new();
+        let mut current = None;
+        let mut elected = None;
         for prefix in subnets {
-            let current = before.primary_router(prefix);
-            let routers = Vec::from_iter(self.state.routers_of(prefix));
+            // The subnets of one site have the same routers, and share an election.
+            let indexed =
+                |state: &State| Vec::from_iter(state.index.routers_by_subnet.get(prefix).copied());
+            let stored = before.primaries.get(&prefix).map(|primary| primary.node_id);
+            let inputs = Some((stored, indexed(before), indexed(&self.state)));
+            if inputs != last_inputs {
+                last_inputs = inputs;
+                current = before.primary_router(prefix);
+                routers = Vec::from_iter(self.state.routers_of(prefix));
+                elected = routers.iter().copied().min_by_key(|id| {
+                    let rank = *ranks.entry(*id).or_insert_with(|| self.state.router_rank(*id));
+                    (rank.health(), rank.priority, Some(*id) != current, rank, *id)
+                });
+            }
             self.work.add(ITEM_STEPS + routers.len());
-            let elected = routers.iter().copied().min_by_key(|id| {
-                let rank = *ranks.entry(*id).or_insert_with(|| self.state.router_rank(*id));
-                (rank.health(), rank.priority, Some(*id) != current, rank, *id)
-            });
             self.store_primary(prefix, elected.filter(|_| routers.len() > 1));
             if elected != current {
                 for id in current.into_iter().chain(elected) {
