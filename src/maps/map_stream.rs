@@ -11,6 +11,7 @@
 //! map.
 
 mod account_notice;
+mod batch;
 mod budget_findings;
 mod compute_limit;
 mod driver;

@@ -16,6 +16,7 @@ use tokio::sync::{broadcast, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::batch::{Batch, Window};
 use super::headscale_metrics::HeadscaleMetrics;
 use super::joins::Joins;
 use super::metrics::MapMetrics;
@@ -24,28 +25,6 @@ use super::shared_delta::SharedDelta;
 use super::subscribers::{Item, Subscribers, Subscription};
 use super::{Clock, duplicates};
 
-/// Minimum time after a sent delta in which changes are batched into the next one, so that a burst
-/// costs one frame per window; a single change is sent at once.
-pub(super) const BATCH_WINDOW: Duration = Duration::from_millis(50);
-/// Maximum of that time: it delays the revocation of access, and the start of streams.
-const BATCH_WINDOW_MAX: Duration = Duration::from_millis(250);
-/// Length of the window per open stream: about three times the cost of sending it a delta.
-const WINDOW_PER_STREAM: Duration = Duration::from_micros(40);
-/// Length of the window per open stream if a node has new paths: its traffic may be interrupted until
-/// its peers have them. From 500 streams on, the usual window is shorter.
-const PATH_WINDOW_PER_STREAM: Duration = Duration::from_micros(100);
-/// Length of the window per changed node in the last delta. Many of them indicate a storm, in
-/// which fewer states mean fewer encodings of the same peers.
-const WINDOW_PER_NODE: Duration = Duration::from_millis(2);
-/// Number of changed nodes in one window from which the changes count as a storm.
-const STORM_NODES_MIN: usize = 3;
-/// Time without a change at which a storm has ended: longer than the pause between two log entries
-/// of reports.
-const STORM_GAP: Duration = Duration::from_millis(100);
-/// Time per open stream for which the routine changes of a storm are batched, and its maximum. With
-/// shorter windows the deltas slow the storm down, and a longer storm needs more deltas.
-const STORM_WINDOW_PER_STREAM: Duration = Duration::from_millis(20);
-pub(super) const STORM_WINDOW_MAX: Duration = Duration::from_secs(1);
 /// Interval at which the service state of this replica is evaluated.
 const SERVICE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -163,52 +142,6 @@ struct Batcher {
 
 /// Path reports that are not committed yet.
 type Reports = Vec<Arc<PathReport>>;
-
-/// Changes that the next item contains.
-#[derive(Default)]
-struct Batch {
-    change: Change,
-    /// Number of new path reports.
-    reports: usize,
-    /// True if anything may have changed.
-    reset: bool,
-    /// True if a change is not routine ([`Change::is_routine`]).
-    is_urgent: bool,
-    /// Time of the last change.
-    changed_at: Option<Instant>,
-}
-
-impl Batch {
-    /// Estimates the number of changed nodes.
-    fn size(&self) -> usize {
-        self.change.nodes.len().max(self.reports)
-    }
-
-    /// Returns the time until which further changes of a storm are awaited, if there is one.
-    fn storm_end(&self, start: Instant, streams: usize) -> Option<Instant> {
-        let window = times(STORM_WINDOW_PER_STREAM, streams).min(STORM_WINDOW_MAX);
-        let end = (self.changed_at? + STORM_GAP).min(start + window);
-        let is_storm = self.size() >= STORM_NODES_MIN;
-        (is_storm && !self.is_urgent && !self.reset).then_some(end)
-    }
-}
-
-/// Times until which changes are batched after a delta.
-#[derive(Clone, Copy)]
-struct Window {
-    end: Instant,
-    /// End if a node has new paths.
-    end_for_paths: Instant,
-}
-
-impl Window {
-    fn after_delta(streams: usize, nodes: usize) -> Self {
-        let now = Instant::now();
-        let window = batch_window(streams, nodes);
-        let for_paths = times(PATH_WINDOW_PER_STREAM, streams) + times(WINDOW_PER_NODE, nodes);
-        Self { end: now + window, end_for_paths: now + for_paths.min(window) }
-    }
-}
 
 impl Batcher {
     async fn run(
@@ -441,16 +374,6 @@ impl Batcher {
     }
 }
 
-/// Returns the time in which changes are batched after a delta of `nodes` to `streams`.
-fn batch_window(streams: usize, nodes: usize) -> Duration {
-    let window = times(WINDOW_PER_STREAM, streams) + times(WINDOW_PER_NODE, nodes);
-    window.clamp(BATCH_WINDOW, BATCH_WINDOW_MAX)
-}
-
-fn times(each: Duration, count: usize) -> Duration {
-    each.saturating_mul(u32::try_from(count).unwrap_or(u32::MAX))
-}
-
 /// Wakes all streams after each change of the service state. They check it whenever they wake, which
 /// costs less than waiting for it.
 async fn wake_on_change(mut service: watch::Receiver<ServiceState>, subscribers: Arc<Subscribers>) {
@@ -523,18 +446,5 @@ async fn watch_cluster(cluster: Cluster, service: watch::Sender<ServiceState>) {
             }
         }
         next_tick(SERVICE_CHECK_INTERVAL).await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_batch_window_grows_with_streams_and_changes_up_to_its_maximum() {
-        assert_eq!(batch_window(500, 1), BATCH_WINDOW);
-        assert_eq!(batch_window(3000, 1), Duration::from_millis(122));
-        assert_eq!(batch_window(0, 100), Duration::from_millis(200));
-        assert_eq!(batch_window(usize::MAX, usize::MAX), BATCH_WINDOW_MAX);
     }
 }

@@ -24,7 +24,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::feed::BATCH_WINDOW;
+use super::batch::BATCH_WINDOW;
 use super::joins::JOIN_DELAY_MAX;
 use super::{FrameSink, MapKind, MapStreams, SinkError, StreamEnd, StreamRequest};
 

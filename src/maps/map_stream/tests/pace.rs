@@ -5,7 +5,7 @@ use parking_lot::Mutex;
 
 use super::*;
 use crate::map_stream::Bound;
-use crate::map_stream::feed::STORM_WINDOW_MAX;
+use crate::map_stream::batch::STORM_WINDOW_MAX;
 use crate::map_stream::full_maps::{FRESH_TIME_MAX, SLOTS, SLOW_BYTES_MAX, Slot};
 use crate::map_stream::subscribers::DELTAS_KEPT;
 
