@@ -1,11 +1,12 @@
 //! Running replica: its parts, the reasons that stop it, and its shutdown.
 
+mod startup;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_cluster::{AnnouncementRefused, Cluster, Machine};
 use hydrascale_config::Config;
-use hydrascale_config::telemetry::set_log_level;
 use hydrascale_net::tasks::Tasks;
 use hydrascale_raft::{Keyring, Replica, UnsealError};
 use hydrascale_relay::derp::RelayServer;
@@ -14,20 +15,15 @@ use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::acme::Acme;
+use self::startup::Startup;
 use super::boot::BootError;
-use super::client_services::{ClientServices, Frontend};
-use super::cluster_tasks::spawn_cluster_tasks;
+use super::client_services::ClientServices;
 use super::error::ServeError;
 use super::listeners::Listeners;
-use super::metrics::{MetricsSources, metrics_router};
 use super::policy_file::{self, PolicyFile, PolicyFileError};
 use super::reload::Reloader;
-use super::{backups, conflicts, extra_records, outage_record, relay, sealing};
-use crate::listeners::acceptors::Acceptors;
+use super::{conflicts, extra_records, outage_record, sealing};
 use crate::listeners::tls::{self, ClientTls};
-use crate::listeners::{capacity, http};
-use crate::relay::{bootstrap_dns, derp_sources, mesh};
 
 /// Time that nodes get at the start of a shutdown to choose another home relay: they measure all
 /// relays again, which takes up to 5 s, and report the result.
@@ -84,100 +80,26 @@ impl RunningReplica {
         listeners: Listeners,
         reload: Reload,
     ) -> Result<Self, ServeError> {
-        let id = replica.id();
-        let incarnation = replica.incarnation();
-        let cluster = Cluster::new(Arc::new(replica.clone()), machine, id, incarnation);
-        crate::additional::check_base_domain(config, &cluster)?;
-        let mut reloader = Reloader::new(config.clone());
-        let own_config = cluster.own_config().clone();
-        reloader.apply(move |config| own_config.set(config.summary()));
-        reloader.apply(|config| set_log_level(config.log.level));
-        let raft = replica.clone();
-        reloader.apply(move |config| {
-            raft.prefer_leader_zone(config.cluster.preferred_leader_zone.clone())
-        });
-        let mut tasks = JoinSet::new();
-        let outage_recorder = outage_record::start(&mut reloader, &replica, &cluster, &mut tasks);
+        let mut startup = Startup::new(config, &replica, machine)?;
+        let Startup { reloader, cluster, tasks, .. } = &mut startup;
+        let outage_recorder = outage_record::start(reloader, &replica, cluster, tasks);
         // Relay and STUN start before the replica has caught up: clients without a direct path need
         // them most.
-        let names = bootstrap_dns::spawn(config.server_url.host(), &cluster, &mut tasks);
-        let acceptors = Acceptors::new(&mut reloader, capacity::connection_limits());
-        tasks.spawn(acceptors.watch(cluster.clone()));
-        let acceptor = acceptors.relay.clone();
-        let relay =
-            relay::start(config, listeners.relay, acceptor, &cluster, names.clone(), &mut tasks)?;
+        let relay = startup.start_relay(listeners.relay)?;
         let handle = relay.handle();
-        let keyring = replica.keyring().clone();
         let stun = StunServer::start(listeners.stun, &handle.health(), handle.identity());
-        relay::spawn_shared_certificate(
-            config,
-            cluster.clone(),
-            keyring.clone(),
-            handle,
-            &mut tasks,
-        );
-        let keys = keyring.keys();
-        let acme = Acme::spawn(config, &cluster, &keyring, relay.handle(), &mut tasks);
-        let announcement_refused =
-            spawn_cluster_tasks(&mut reloader, &cluster, &relay.handle(), &keys, &mut tasks)?;
+        let background = startup.spawn_background(&handle)?;
+        conflicts::start(config, &replica, &startup.cluster, &mut startup.tasks).await;
         let tls = reload.client_tls.as_ref().map(ClientTls::acceptor);
-        let (reload_maps, derp_sources) =
-            derp_sources::spawn(reloader.config(), &cluster, &mut tasks);
-        let backups = backups::spawn(&mut reloader, &cluster, &mut tasks);
-        conflicts::start(config, &replica, &cluster, &mut tasks).await;
-        let clients = ClientServices::start(
-            &mut reloader,
-            &cluster,
-            &acceptors,
-            names,
-            keyring.clone(),
-            &mut tasks,
-        );
-        let frontend = Frontend {
-            listeners: listeners.clients,
-            acceptors: &acceptors,
-            tls,
-            acme: &acme,
-            relay: relay.handle(),
-        };
-        clients.serve(config, frontend, &mut tasks)?;
-        let first = &clients.first;
-        let parts = mesh::Parts {
-            relay: relay.handle(),
-            c2n: first.streams.c2n().clone(),
-            history: cluster.history().clone(),
-            paths: cluster.path_links().clone(),
-        };
-        mesh::spawn(&replica, parts, &mut tasks);
+        let clients = startup.serve_clients(listeners.clients, tls, &background.acme, &handle)?;
+        startup.spawn_mesh(&clients, &handle);
         if let Some(listener) = listeners.metrics {
-            let sources = MetricsSources {
-                cluster: cluster.clone(),
-                replica: replica.clone(),
-                relay: relay.handle().metrics(),
-                derp_sources,
-                acme: acme.metrics,
-                stun: stun.metrics(),
-                streams: first.streams.clone(),
-                grpc: clients.grpc_metrics.clone(),
-                http: first.shared.http_metrics.clone(),
-                scim: first.shared.scim_metrics.clone(),
-                webhooks: first.webhook_metrics.clone(),
-                api: Arc::clone(&first.http().api.limits),
-                issuers: Arc::clone(&first.http().api.issuers),
-                control: first.shared.control_metrics.clone(),
-                oidc: first.sso.metrics().clone(),
-                dns: config.dns.certificates.then(|| first.dns_metrics.clone()),
-                backups,
-                budgets: [acceptors.client.budget, acceptors.relay.budget],
-            };
-            let pages = crate::debug::router(&cluster, &first.streams, reloader.config());
-            let router =
-                hydrascale_control::with_security_headers(metrics_router(sources).merge(pages));
-            tasks.spawn(http::serve(listener, router));
+            startup.serve_metrics(listener, &clients, &background, &handle, &stun);
         }
-        let then = vec![relay.handle().reload_certificate(), reload_maps];
+        let Startup { reloader, cluster, mut tasks, .. } = startup;
+        let then = vec![handle.reload_certificate(), background.reload_maps];
         let (unseal_failed, policy_refused) =
-            spawn_reload_tasks(reloader, reload, &keyring, &cluster, then, &mut tasks);
+            spawn_reload_tasks(reloader, reload, replica.keyring(), &cluster, then, &mut tasks);
         tracing::info!("replica started");
         let tasks = Tasks::new("the replica", tasks);
         Ok(Self {
@@ -188,7 +110,7 @@ impl RunningReplica {
             clients,
             tasks,
             outage_recorder,
-            announcement_refused,
+            announcement_refused: background.announcement_refused,
             policy_refused,
             unseal_failed,
         })
