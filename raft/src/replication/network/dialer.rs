@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use rustls::{CertificateError, ClientConfig};
 use rustls_pki_types::ServerName;
 use tokio::net::{TcpStream, lookup_host};
+use tokio::runtime::Handle;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
@@ -28,6 +29,8 @@ pub(crate) struct Dialer {
     timeout: Duration,
     /// Time of the last warning about an unexpected certificate, by replica.
     logged_at: Arc<Mutex<BTreeMap<u64, Instant>>>,
+    /// Runtime of the replica, which drives its connections.
+    pub(super) runtime: Handle,
 }
 
 impl fmt::Debug for Dialer {
@@ -48,7 +51,15 @@ impl Dialer {
         overrides: DialOverrides,
         timeout: Duration,
     ) -> Self {
-        Self { own, tls, addresses, overrides, timeout, logged_at: Arc::default() }
+        Self {
+            own,
+            tls,
+            addresses,
+            overrides,
+            timeout,
+            logged_at: Arc::default(),
+            runtime: Handle::current(),
+        }
     }
 
     /// Connects to replica `target`; its certificate proves its identity.

@@ -361,6 +361,8 @@ impl Transport for Dialer {
             let dialer = dialer.clone();
             async move { dialer.dial(target).await }
         });
+        // The caller may be on another runtime, for which heartbeats must not wait.
+        let _entered = self.runtime.enter();
         channel(class, connector)
     }
 
