@@ -10,6 +10,7 @@ use hydrascale_raft::{FEATURE_LEVELS, Outage, SealingKeys, Status};
 use hydrascale_tailnets::Tailnets;
 use hydrascale_types::{TailnetId, Timestamp};
 use prost::Message;
+use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, broadcast};
 use tokio::task::JoinSet;
 
@@ -28,13 +29,15 @@ const TICKS_MAX: usize = 64;
 /// Part of the first tailnet's handle.
 pub(super) struct Additional {
     machine: Arc<Machine>,
+    /// Runtime of the tailnets' queues and timers, whichever runtime opens them.
+    runtime: Handle,
     turns: Arc<Semaphore>,
 }
 
 impl Additional {
     pub(super) fn new(machine: Arc<Machine>) -> Self {
         let turns = Arc::new(Semaphore::new(IN_FLIGHT_MAX));
-        Self { machine, turns }
+        Self { machine, runtime: Handle::current(), turns }
     }
 }
 
@@ -54,7 +57,9 @@ impl Cluster {
     /// Returns a new handle of an additional tailnet; `None` if there is none with this ID, or if
     /// this is not the first tailnet's handle. Each handle has queues and limits of its own.
     pub fn open(&self, id: TailnetId) -> Option<Self> {
-        let view = self.inner.additional.as_ref()?.machine.view(id)?;
+        let additional = self.inner.additional.as_ref()?;
+        let _entered = additional.runtime.enter();
+        let view = additional.machine.view(id)?;
         let log = Arc::new(self.log_of(id)?);
         let replica = Arc::clone(&self.inner.replica);
         Some(Self::of_tailnet(log, view, None, replica, JoinSet::new()))

@@ -22,8 +22,9 @@ use super::additional::AdditionalTailnets;
 use super::error::ServeError;
 use super::listeners::{ClientListeners, cannot_listen};
 use super::reload::Reloader;
+use super::runtimes::Runtimes;
 use super::tailnet_services::{Http, Shared, TailnetServices};
-use super::{relay, sealing};
+use super::{own_threads, relay, sealing};
 use crate::listeners::acceptors::Acceptors;
 use crate::listeners::local_socket::PeerUserListener;
 use crate::listeners::{grpc, http};
@@ -34,6 +35,7 @@ pub(super) struct ClientServices {
     pub(super) first: Arc<TailnetServices>,
     pub(super) additional: Arc<AdditionalTailnets>,
     pub(super) grpc_metrics: GrpcMetrics,
+    pub(super) runtimes: Runtimes,
 }
 
 /// Sockets for clients, and the parts that handle a connection before it reaches a tailnet.
@@ -54,7 +56,8 @@ impl ClientServices {
         names: Arc<ResolvedNames>,
         keyring: Keyring,
         tasks: &mut JoinSet<()>,
-    ) -> Self {
+    ) -> Result<Self, ServeError> {
+        let runtimes = Runtimes::start().map_err(ServeError::Threads)?;
         let config = reloader.config().get().of_tailnet(&cluster.state());
         let shared = Arc::new(Shared {
             config: reloader.config(),
@@ -69,13 +72,17 @@ impl ClientServices {
             control_metrics: ControlMetrics::default(),
             scim_metrics: ScimMetrics::default(),
             http_metrics: HttpMetrics::default(),
+            client_runtime: runtimes.clients.clone(),
             first: None,
         });
         let never = CancellationToken::new();
-        let first = TailnetServices::start(shared, cluster.clone(), config, never, tasks);
+        let first = {
+            let _entered = runtimes.clients.enter();
+            TailnetServices::start(shared, cluster.clone(), config, never, tasks)
+        };
         tasks.spawn(first.control.clone().report_overload());
         let additional = AdditionalTailnets::spawn(&first, tasks);
-        Self { first, additional, grpc_metrics: GrpcMetrics::default() }
+        Ok(Self { first, additional, grpc_metrics: GrpcMetrics::default(), runtimes })
     }
 
     /// Serves the tailnets on the client port, the DNS port, the gRPC port and the local socket.
@@ -106,7 +113,8 @@ impl ClientServices {
                 port.listen().map_err(|source| cannot_listen("clients", addr, source))?,
                 acceptors.client.clone(),
                 Transport::Plain,
-                session_router(control.clone()).merge(acme.redirect_routes(config)),
+                own_threads::of_pages(session_router(control.clone()), &self.runtimes.clients)
+                    .merge(acme.redirect_routes(config)),
             ));
         }
         let transport = acme.transport(config, tls, &router);
@@ -126,12 +134,17 @@ impl ClientServices {
             relay::share_port(config, relay, transport),
             router,
         ));
-        let local_api = self.route_by_tailnet(hydrascale_api::router(api.local()), &api.local());
-        let local = hydrascale_control::router(control.clone())
-            .merge(self.with_grpc(local_api))
-            .merge(hydrascale_api::grpc::reflection());
-        tasks.spawn(http::serve(PeerUserListener(listeners.local_socket), local));
+        tasks.spawn(http::serve(PeerUserListener(listeners.local_socket), self.local_routes()));
         Ok(())
+    }
+
+    fn local_routes(&self) -> Router {
+        let runtime = &self.runtimes.local;
+        let api = self.first.http().api.local();
+        let commands = own_threads::of_local(hydrascale_api::router(api.clone()), runtime);
+        own_threads::of_pages(hydrascale_control::router(self.first.control.clone()), runtime)
+            .merge(self.with_grpc(self.route_by_tailnet(commands, &api)))
+            .merge(hydrascale_api::grpc::reflection())
     }
 
     fn route_by_tailnet(&self, first: Router, api: &ApiState) -> Router {

@@ -35,6 +35,9 @@ pub enum ServeError {
         #[source]
         source: io::Error,
     },
+    /// The threads for clients cannot be started.
+    #[error("cannot start the threads for clients; raise the limit on open files")]
+    Threads(#[source] io::Error),
     /// The certificate of the client port cannot be used.
     #[error("cannot start the client port (tls_cert_path, tls_key_path)")]
     Tls(#[from] CertificateError),
@@ -83,6 +86,7 @@ impl ServeError {
             Self::Boot(error) => error.needs_operator(),
             Self::Listen { .. }
             | Self::Socket { .. }
+            | Self::Threads(_)
             | Self::Tls(_)
             | Self::BaseDomain(_)
             | Self::PolicyFile(_)

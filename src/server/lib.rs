@@ -22,6 +22,7 @@ mod reachability;
 mod relay;
 mod reload;
 mod running;
+mod runtimes;
 mod sealing;
 mod systemd;
 mod tailnet_services;

@@ -174,6 +174,8 @@ impl RunningReplica {
         drop(self.outage_recorder);
         self.replica.shutdown().await;
         self.stun.shutdown().await;
+        drop(self.tasks);
+        self.clients.runtimes.stop().await;
         tracing::info!("replica stopped");
     }
 }

@@ -16,6 +16,7 @@ use hydrascale_maps::c2n::{Prober, ServiceReporter};
 use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_webhooks::{Delivery, Destinations, WebhookMetrics, WebhookOptions};
+use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -33,6 +34,8 @@ pub(super) struct Shared {
     pub(super) control_metrics: ControlMetrics,
     pub(super) scim_metrics: ScimMetrics,
     pub(super) http_metrics: HttpMetrics,
+    /// Runtime of the Noise sessions and of the first tailnet.
+    pub(super) client_runtime: Handle,
     /// The first tailnet, once it runs. It creates the replica's limits, its counters and its links
     /// to other replicas, which the additional tailnets use too.
     pub(super) first: Option<Arc<TailnetServices>>,
@@ -164,12 +167,12 @@ impl TailnetServices {
         };
         let scim = scim::router(url, self.scim_providers.clone(), cluster, &shared.scim_metrics);
         let mut api_routes = hydrascale_api::router(api.clone());
+        let mut other_routes = self.sso.extend(pages).merge(console.router()).merge(scim);
         if cluster.is_first() {
-            // Its other routes include the health checks.
-            api_routes = own_threads::of_first(api_routes, cluster);
+            api_routes = own_threads::of_first(api_routes, cluster, &shared.client_runtime);
+            other_routes = own_threads::of_pages(other_routes, &shared.client_runtime);
         }
-        let mut routes =
-            self.sso.extend(pages).merge(api_routes.clone()).merge(console.router()).merge(scim);
+        let mut routes = other_routes.merge(api_routes.clone());
         if !cluster.is_first() {
             routes = own_threads::of_additional(routes, cluster);
         }

@@ -1,7 +1,7 @@
 //! Pacing of handshakes and large netmaps, so that a storm of them does not delay other work.
 //!
 //! The runtime runs tasks in the order in which they were woken. Thousands of handshakes, or a large
-//! delta for thousands of streams, would be ahead of every API request and Raft heartbeat.
+//! delta for thousands of streams, would be ahead of every other task of their runtime.
 
 use std::time::Duration;
 

@@ -111,7 +111,7 @@ impl<'a> Startup<'a> {
         let Self { config, replica, cluster, reloader, tasks, acceptors, names } = self;
         let keyring = replica.keyring().clone();
         let clients =
-            ClientServices::start(reloader, cluster, acceptors, names.clone(), keyring, tasks);
+            ClientServices::start(reloader, cluster, acceptors, names.clone(), keyring, tasks)?;
         let frontend = Frontend { listeners, acceptors, tls, acme, relay: relay.clone() };
         clients.serve(config, frontend, tasks)?;
         Ok(clients)
