@@ -18,6 +18,10 @@ use super::error::ApiError;
 use super::state::ApiState;
 use super::{Identity, refuse, serve};
 
+/// Number of nodes or users above which a policy write reads first. Its precondition makes every
+/// replica hash them all, and fails if any of them changes, which repeats the validation.
+const SMALL_TAILNET_ROWS_MAX: usize = 2000;
+
 /// Returns true if the only effect of a route is its commands.
 pub(super) const fn only_proposes(route: &Route) -> bool {
     match route.permission {
@@ -31,8 +35,7 @@ pub(super) const fn only_proposes(route: &Route) -> bool {
 /// Starts a tentative attempt; `None` if a request to this route must read first.
 pub(super) fn start(api: &ApiState, route: &Route) -> Option<Arc<Attempt>> {
     let attempt = only_proposes(route).then(|| Attempt::tentative(&api.cluster))??;
-    // In a large tailnet, validating a policy twice takes longer than the read.
-    (!route.is_expensive || !attempt.is_large()).then_some(attempt)
+    (!route.is_expensive || !attempt.is_larger_than(SMALL_TAILNET_ROWS_MAX)).then_some(attempt)
 }
 
 /// Handles a write whose caller the local state accepts, and again if that state was outdated.

@@ -110,7 +110,7 @@ impl Attempt {
                 continue;
             }
             let is_table = [Part::USERS, Part::HOSTS].contains(&part);
-            if known.len() == PARTS_MAX || is_table && self.is_large() {
+            if known.len() == PARTS_MAX || is_table && self.is_larger_than(HASHED_ROWS_MAX) {
                 *phase = Phase::Tentative(None);
                 return;
             }
@@ -125,10 +125,9 @@ impl Attempt {
         }
     }
 
-    /// Returns true if the tailnet has too many nodes or users to name them all in a precondition.
-    pub fn is_large(&self) -> bool {
-        self.state.node_count() > HASHED_ROWS_MAX
-            || self.state.users().nth(HASHED_ROWS_MAX).is_some()
+    /// Returns true if the tailnet has more than this number of nodes or of users.
+    pub fn is_larger_than(&self, rows: usize) -> bool {
+        self.state.node_count() > rows || self.state.users().nth(rows).is_some()
     }
 
     /// Returns true once the state is known to be recent enough.
