@@ -102,7 +102,7 @@ tables! {
     0xb6 refused_clients: v1::RefusedClientsRow, in Single, marks nothing;
     0xb7 funnel_records: FunnelRecords, key String = |row| row.name.clone(), in Map, marks nothing;
     0xb8 policy_references: v1::PolicyReferencesRow,
-        at registry.policy, marks nothing, index index_references;
+        at registry.policy, marks nothing, index index_policy_references;
     0xb9 reservations: v1::ReservationRow, key String = |row| row.name.clone(),
         at registry.reservations, marks by(mark_reservation);
     0xba creators: v1::CreatorRow, key String = |row| row.entity.clone(),

@@ -210,6 +210,18 @@ impl State {
         self.refresh_references();
     }
 
+    /// Keeps the index if a new policy uses the same names, as it does after most edits.
+    pub(crate) fn index_policy_references(
+        &mut self,
+        _key: &(),
+        old: Option<&PolicyReferencesRow>,
+        new: Option<&PolicyReferencesRow>,
+    ) {
+        if old.map(|row| &row.references) != new.map(|row| &row.references) {
+            self.refresh_references();
+        }
+    }
+
     /// Builds the index of references again, after a row that it reads has changed.
     pub(crate) fn refresh_references(&mut self) {
         let none = PolicyReferences::default();
