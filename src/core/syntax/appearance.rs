@@ -90,6 +90,9 @@ fn is_invisible(c: char) -> bool {
 /// Checks a line as written, with its comments. Invisible characters of running text are allowed on
 /// a line that has text outside ASCII, except where they change the syntax.
 fn check_line(line: u32, content: &str, is_yaml: bool, errors: &mut PolicyErrors) {
+    if content.bytes().all(|byte| matches!(byte, b' '..=b'~' | b'\t')) {
+        return;
+    }
     let has_prose = content.chars().any(|c| !c.is_ascii() && !is_invisible(c));
     let mut last_visible = ' ';
     let mut is_in_anchor = false;

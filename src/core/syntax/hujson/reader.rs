@@ -1,7 +1,6 @@
 //! Parser for HuJSON: one pass, with a lookahead of one character.
 
 use std::collections::BTreeSet;
-use std::iter::Peekable;
 use std::str::Chars;
 
 use super::value::{DEPTH_MAX, Kind, Member, TEXT_BYTES_MAX, Value};
@@ -9,7 +8,7 @@ use crate::appearance::code_point;
 use crate::error::{PolicyError, Position};
 
 pub(super) struct Reader<'a> {
-    rest: Peekable<Chars<'a>>,
+    rest: Chars<'a>,
     at: Position,
     depth: usize,
 }
@@ -18,8 +17,7 @@ type Read<T> = Result<T, PolicyError>;
 
 impl<'a> Reader<'a> {
     pub(super) fn new(text: &'a str) -> Read<Self> {
-        let reader =
-            Self { rest: text.chars().peekable(), at: Position { line: 1, column: 1 }, depth: 0 };
+        let reader = Self { rest: text.chars(), at: Position { line: 1, column: 1 }, depth: 0 };
         if text.len() > TEXT_BYTES_MAX {
             let length = text.len();
             return reader.fail(format!(
@@ -31,12 +29,12 @@ impl<'a> Reader<'a> {
 
     pub(super) fn document(&mut self) -> Read<Option<Value>> {
         self.skip()?;
-        if self.rest.peek().is_none() {
+        if self.peek().is_none() {
             return Ok(None);
         }
         let value = self.value()?;
         self.skip()?;
-        match self.rest.peek() {
+        match self.peek() {
             Some(':') => self.fail("a key outside an object; enclose the policy in { and }"),
             None => Ok(Some(value)),
             Some(_) => self.fail("unexpected text after the policy"),
@@ -45,6 +43,21 @@ impl<'a> Reader<'a> {
 
     fn fail<T>(&self, message: impl Into<String>) -> Read<T> {
         Err(PolicyError { at: self.at, message: format!("parsing HuJSON: {}", message.into()) })
+    }
+
+    fn peek(&self) -> Option<char> {
+        self.rest.clone().next()
+    }
+
+    /// Consumes the ASCII characters that match. `matches` must not accept a line feed.
+    fn take_ascii(&mut self, matches: impl Fn(u8) -> bool) -> &'a str {
+        let text = self.rest.as_str();
+        let end = text.bytes().position(|byte| !byte.is_ascii() || !matches(byte));
+        let (taken, rest) = text.split_at(end.unwrap_or(text.len()));
+        let columns = u32::try_from(taken.len()).unwrap_or(u32::MAX);
+        self.at.column = self.at.column.saturating_add(columns);
+        self.rest = rest.chars();
+        taken
     }
 
     fn next(&mut self) -> Option<char> {
@@ -60,7 +73,7 @@ impl<'a> Reader<'a> {
 
     /// Consumes the next character if it is `wanted`.
     fn take(&mut self, wanted: char) -> bool {
-        let found = self.rest.peek() == Some(&wanted);
+        let found = self.peek() == Some(wanted);
         if found {
             self.next();
         }
@@ -70,13 +83,13 @@ impl<'a> Reader<'a> {
     /// Skips white space and comments.
     fn skip(&mut self) -> Read<()> {
         loop {
-            match self.rest.peek() {
+            match self.peek() {
                 Some(' ' | '\t' | '\r' | '\n') => {
                     self.next();
                 }
                 Some('/') => self.comment()?,
                 Some('#') => return self.fail("'#' does not begin a comment; write // instead"),
-                Some(&c) if !c.is_ascii() => {
+                Some(c) if !c.is_ascii() => {
                     return self.fail(format!("unexpected character {}", code_point(c)));
                 }
                 _ => return Ok(()),
@@ -103,7 +116,7 @@ impl<'a> Reader<'a> {
 
     fn value(&mut self) -> Read<Value> {
         let at = self.at;
-        let kind = match self.rest.peek().copied() {
+        let kind = match self.peek() {
             Some('{') => Kind::Object(self.nested(Self::object)?),
             Some('[') => Kind::Array(self.nested(Self::array)?),
             Some('"') => Kind::String(self.string()?),
@@ -135,7 +148,7 @@ impl<'a> Reader<'a> {
                 return Ok(members);
             }
             let at = self.at;
-            if self.rest.peek() != Some(&'"') {
+            if self.peek() != Some('"') {
                 return self.fail("expected a key in double quotes or '}'");
             }
             let key = self.string()?;
@@ -184,12 +197,8 @@ impl<'a> Reader<'a> {
 
     fn word(&mut self) -> Read<Kind> {
         let at = self.at;
-        let mut word = String::new();
-        while let Some(next) = self.rest.next_if(char::is_ascii_lowercase) {
-            self.at.column = self.at.column.saturating_add(1);
-            word.push(next);
-        }
-        match word.as_str() {
+        let word = self.take_ascii(|byte| byte.is_ascii_lowercase());
+        match word {
             "null" => Ok(Kind::Null),
             "true" => Ok(Kind::Bool(true)),
             "false" => Ok(Kind::Bool(false)),
@@ -202,12 +211,8 @@ impl<'a> Reader<'a> {
 
     fn number(&mut self) -> Read<String> {
         let at = self.at;
-        let mut text = String::new();
-        let part = |c: &char| matches!(c, '0'..='9' | '-' | '+' | '.' | 'e' | 'E');
-        while let Some(next) = self.rest.next_if(part) {
-            self.at.column = self.at.column.saturating_add(1);
-            text.push(next);
-        }
+        let is_part = |byte: u8| matches!(byte, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E');
+        let text = self.take_ascii(is_part).to_owned();
         if serde_json::from_str::<serde_json::Number>(&text).is_err() {
             let message = format!("parsing HuJSON: invalid number {text:?}");
             return Err(PolicyError { at, message });
@@ -217,7 +222,8 @@ impl<'a> Reader<'a> {
 
     fn string(&mut self) -> Read<String> {
         self.next();
-        let mut text = String::new();
+        let is_literal = |byte: u8| byte >= b' ' && byte != b'"' && byte != b'\\';
+        let mut text = self.take_ascii(is_literal).to_owned();
         loop {
             match self.next() {
                 Some('"') => return Ok(text),
