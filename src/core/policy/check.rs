@@ -305,8 +305,10 @@ fn name_warnings(document: &Document, users: &PolicyUsers) -> Vec<PolicyError> {
 
 /// Returns a warning if a name matches no user or several users.
 fn name_warning(users: &PolicyUsers, at: Position, token: &str) -> Option<PolicyError> {
+    if users.only_named(token).is_some() {
+        return None;
+    }
     let message = match users.named(token).len() {
-        1 => return None,
         0 if token.starts_with("group:") => format!(
             "{token:?} is ignored: `groups` can neither define nor contain a provider's group"
         ),

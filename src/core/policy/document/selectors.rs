@@ -259,6 +259,9 @@ pub(super) fn foreign_domain(domain: &str) -> String {
 
 /// Returns an error if several users have the name.
 pub(super) fn unambiguous(token: &str, users: &PolicyUsers) -> Result<(), NameError> {
+    if users.only_named(token).is_some() || users.all.last_id().is_none() {
+        return Ok(());
+    }
     let users = users.named(token);
     if users.len() < 2 {
         return Ok(());

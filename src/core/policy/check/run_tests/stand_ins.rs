@@ -1,6 +1,8 @@
 //! Stand-ins: nodes that exist only while tests run, for the tags, users and members of groups
 //! that have no node at present. With them, the rules alone decide such a test.
 
+use std::borrow::Cow;
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
@@ -33,6 +35,27 @@ pub(super) fn with_stand_ins(
     table: &NodeTable,
     selectors: &TestSelectors,
 ) -> Option<(Names, NodeTable)> {
+    let mut stand_ins = StandIns {
+        document,
+        named: OnceCell::new(),
+        existing: &table.users,
+        names: Cow::Borrowed(&document.names),
+        users: table.users.clone(),
+        invented: BTreeSet::new(),
+        owners: BTreeSet::new(),
+        tags: BTreeSet::new(),
+    };
+    for (selector, has_match) in selectors.iter() {
+        stand_ins.add(selector, has_match, table);
+    }
+    if stand_ins.owners.is_empty() && stand_ins.tags.is_empty() {
+        return None;
+    }
+    let nodes = stand_ins.nodes(table);
+    Some((stand_ins.names.into_owned(), table.extended(nodes, stand_ins.users)))
+}
+
+fn names_outside_tests(document: &Document) -> BTreeSet<&str> {
     let members = document.names.groups.values().flatten();
     let named = document
         .selectors()
@@ -48,33 +71,18 @@ pub(super) fn with_stand_ins(
             | Selector::Prefix(_) => None,
         })
         .chain(members.map(|member| &member.text));
-    let mut stand_ins = StandIns {
-        named: named.map(|token| local_name(token)).collect(),
-        existing: &table.users,
-        names: document.names.clone(),
-        users: table.users.clone(),
-        invented: BTreeSet::new(),
-        owners: BTreeSet::new(),
-        tags: BTreeSet::new(),
-    };
-    for (selector, has_match) in selectors.iter() {
-        stand_ins.add(selector, has_match, table);
-    }
-    if stand_ins.owners.is_empty() && stand_ins.tags.is_empty() {
-        return None;
-    }
-    let nodes = stand_ins.nodes(table);
-    Some((stand_ins.names, table.extended(nodes, stand_ins.users)))
+    named.map(|token| local_name(token)).collect()
 }
 
 /// Owners that need a stand-in.
 struct StandIns<'a> {
+    document: &'a Document,
     /// Users and tags that the policy names outside its tests. Other unknown tags, and other names
     /// without `@`, are more likely typing errors, and get no stand-in.
-    named: BTreeSet<&'a str>,
+    named: OnceCell<BTreeSet<&'a str>>,
     /// Users that exist.
     existing: &'a PolicyUsers,
-    names: Names,
+    names: Cow<'a, Names>,
     /// Users that exist, followed by those that were invented.
     users: PolicyUsers,
     /// Names of the invented users.
@@ -86,24 +94,26 @@ struct StandIns<'a> {
 impl StandIns<'_> {
     /// Adds a stand-in for each user of a selector who has no node, or one that the selector matches.
     fn add(&mut self, selector: &Selector, has_match: bool, table: &NodeTable) {
+        if let Selector::Group(group) = selector
+            && self.names.provider_group(group).is_none()
+        {
+            return self.add_members(group, table);
+        }
         let users = named_users(selector, &self.names, self.existing);
         let is_covered = has_match || !users.is_empty();
         let idle = users.iter().filter(|user| table.owned(**user).is_empty());
         self.owners.extend(idle);
         match selector {
-            Selector::Group(group) if self.names.provider_group(group).is_none() => {
-                self.invent_members(group);
-            }
             _ if is_covered => {}
             Selector::Tag(tag) => {
-                if self.names.tag_owners.contains_key(tag) || self.named.contains(tag.as_str()) {
+                if self.names.tag_owners.contains_key(tag) || self.is_named(tag) {
                     self.tags.insert(tag.clone());
                 }
             }
             Selector::Auto(Autogroup::Tagged) => {
                 self.tags.insert(ANY_TAG.to_owned());
             }
-            Selector::User(token) if token.contains('@') || self.named.contains(token.as_str()) => {
+            Selector::User(token) if token.contains('@') || self.is_named(token) => {
                 self.invent_named(token);
             }
             Selector::Group(group) => {
@@ -127,16 +137,27 @@ impl StandIns<'_> {
         }
     }
 
-    /// Invents the members of a group of the policy who do not exist, or one if it lists none.
-    fn invent_members(&mut self, group: &str) {
-        let Some(members) = self.names.groups.get_mut(group) else {
+    fn is_named(&self, name: &str) -> bool {
+        self.named.get_or_init(|| names_outside_tests(self.document)).contains(name)
+    }
+
+    /// Adds the members of a group of the policy who have no node. Invents those who do not exist,
+    /// or one if the group lists none.
+    fn add_members(&mut self, group: &str, table: &NodeTable) {
+        let document = self.document;
+        let Some(members) = document.names.groups.get(group) else {
             return;
         };
         if members.is_empty() {
-            members.push(Text { at: Position::default(), text: format!("member of {group}") });
-        }
-        for member in members.clone() {
+            let member = Text { at: Position::default(), text: format!("member of {group}") };
             self.invent_named(&member.text);
+            self.names.to_mut().groups.insert(group.to_owned(), vec![member]);
+        }
+        for member in members {
+            match self.existing.only_named(&member.text) {
+                Some(user) => self.owners.extend(table.owned(user).is_empty().then_some(user)),
+                None => self.invent_named(&member.text),
+            }
         }
     }
 

@@ -2,7 +2,7 @@
 
 use hydrascale_syntax::Position;
 
-use crate::document::Names;
+use crate::document::{Names, Text};
 use crate::plan::term::{Term, fixed_addresses, is_internet};
 use crate::posture::Posture;
 use crate::selector::Selector;
@@ -19,8 +19,8 @@ pub(super) struct Definition {
     /// True if the addresses depend on which nodes meet the postures, so that a change of one node can
     /// affect others.
     pub(super) has_posture_addresses: bool,
-    /// Members of a group that the file defines.
-    members: Option<Vec<String>>,
+    /// Members of a group that the file defines, from [`joined`].
+    members: Option<Vec<u8>>,
 }
 
 impl Definition {
@@ -37,9 +37,19 @@ impl Definition {
             addresses: addresses.unwrap_or_default(),
             is_internet: is_internet(term, names),
             postures: (!named.is_empty()).then(|| postures.map(without_positions).collect()),
-            members: members.map(|all| all.iter().map(|member| member.text.clone()).collect()),
+            members: members.map(|all| joined(all)),
         }
     }
+}
+
+/// Copies names into one allocation. Each ends with a byte that cannot occur in UTF-8.
+fn joined(members: &[Text]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(members.iter().map(|member| member.text.len() + 1).sum());
+    for member in members {
+        bytes.extend_from_slice(member.text.as_bytes());
+        bytes.push(0xff);
+    }
+    bytes
 }
 
 /// A posture keeps its meaning when an edit moves it to another line.
