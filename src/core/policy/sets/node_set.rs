@@ -90,6 +90,17 @@ impl NodeSet {
         pairs.any(|(word, other)| word & other != 0)
     }
 
+    /// Returns [`Self::intersects`] for many other sets. It skips the empty words of this one.
+    pub(crate) fn intersection_test(&self) -> impl Fn(&Self) -> bool {
+        let words = self.0.iter().copied().enumerate();
+        let occupied = Vec::from_iter(words.filter(|(_, word)| *word != 0));
+        move |other: &Self| {
+            let mut pairs =
+                occupied.iter().map_while(|(index, word)| Some((word, other.0.get(*index)?)));
+            pairs.any(|(word, other_word)| word & other_word != 0)
+        }
+    }
+
     pub(crate) fn intersection(&self, other: &Self) -> Self {
         let pairs = self.0.iter().zip(&other.0);
         Self::of_words(pairs.map(|(word, other)| word & other).collect())
@@ -141,6 +152,8 @@ mod tests {
         let one = NodeSet::of([1, 99]);
         assert!(one.intersects(&NodeSet::of([99])));
         assert!(!one.intersects(&NodeSet::of([2, 500])));
+        let others = [[2, 99], [2, 3], [2, 500]].map(NodeSet::of);
+        assert_eq!(others.each_ref().map(one.intersection_test()), [true, false, false]);
         assert_eq!(one.intersection(&NodeSet::of([1, 2])), NodeSet::of([1]));
         assert_eq!(one.without(&NodeSet::of([1, 200])), NodeSet::of([99]));
     }

@@ -90,7 +90,7 @@ impl TestRunner<'_> {
         let is_usable = |ip: &&IpAddr| if ip.is_ipv6() { has_v6 } else { has_v4 };
         let nodes = self.table.nodes_at(&unnamed).map(|node| {
             let mut usable = node.addresses.iter().filter(is_usable);
-            usable.any(|ip| is_open(&IpNet::from(*ip)))
+            usable.any(|ip| open.addresses.contains(*ip))
         });
         let named = source.scope.nodes.intersects(&open.nodes).then_some(true);
         let ranges = self.prefixes(source)?;
@@ -107,11 +107,13 @@ impl TestRunner<'_> {
     fn open_lists(&self, protocols: Protocols, dst: &Destination) -> Option<OpenLists> {
         let prefixes = self.prefixes(&dst.resolved)?;
         let resolved = |term: &TermNo| self.terms.resolved(*term);
+        let has_destination = dst.resolved.scope.nodes.intersection_test();
         let reaches = |target: &Target| match target {
             Target::Any => true,
-            Target::Term(term) => {
-                resolved(term).is_some_and(|term| self.overlaps(term, &dst.resolved, &prefixes))
-            }
+            Target::Term(term) => resolved(term).is_some_and(|term| {
+                term.matched_nodes().any(&has_destination)
+                    || prefixes.iter().any(|prefix| term.scope.overlaps(self.table, prefix))
+            }),
         };
         // Rules with `via` exist only on routers, so they open no node of the tailnet.
         let is_routed = dst.resolved.matched_nodes().all(NodeSet::is_empty);
@@ -174,13 +176,5 @@ impl TestRunner<'_> {
         let prefixes = term.scope.addresses.ranges().flat_map(Range::prefixes);
         let counted = prefixes.map(|prefix| self.effort.spend(1, RANGE_STEPS).map(|()| prefix));
         counted.collect()
-    }
-
-    /// Returns true if two terms have a node or an address in common; `prefixes` are the addresses
-    /// of `other`.
-    fn overlaps(&self, one: &ResolvedTerm, other: &ResolvedTerm, prefixes: &[IpNet]) -> bool {
-        let mut matched = one.matched_nodes();
-        matched.any(|nodes| nodes.intersects(&other.scope.nodes))
-            || prefixes.iter().any(|prefix| one.scope.overlaps(self.table, prefix))
     }
 }
