@@ -57,6 +57,7 @@ pub use self::local::LocalControl;
 pub use self::machine::Machine;
 pub use self::metrics::{ClusterMetrics, Limit};
 pub use self::paths::{PathLinks, PathReports, PathStreamGuard, SessionStart};
+pub use self::policy::attach_references;
 pub use self::report::alarms::{Alarm, alarm_findings};
 pub use self::report::busiest::Busiest;
 pub use self::report::health::describe_offset;

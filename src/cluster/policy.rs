@@ -13,14 +13,20 @@ use super::handle::Cluster;
 /// Room in a log entry for the author, the comment and the audit record of a policy.
 const METADATA_BYTES: usize = 4096;
 
+/// Adds to a validated policy the names to which it refers. If both do not fit into one entry, a job
+/// of the leader stores the names later.
+pub fn attach_references(op: SetPolicy, references: PolicyReferences) -> SetPolicy {
+    let room = COMMAND_BYTES_MAX.saturating_sub(op.text.len() + METADATA_BYTES);
+    SetPolicy { references: (references.encoded_len() <= room).then_some(references), ..op }
+}
+
 impl Cluster {
-    /// Adds to a validated policy the names to which it refers. If both do not fit into one entry,
-    /// a job of the leader stores the names later.
+    /// Parses a validated policy, and calls [`attach_references`].
     pub async fn with_references(&self, op: SetPolicy) -> SetPolicy {
-        let references = self.references(op.text.clone()).await;
-        let room = COMMAND_BYTES_MAX.saturating_sub(op.text.len() + METADATA_BYTES);
-        let references = references.filter(|references| references.encoded_len() <= room);
-        SetPolicy { references, ..op }
+        match self.references(op.text.clone()).await {
+            Some(references) => attach_references(op, references),
+            None => op,
+        }
     }
 
     /// Returns `None` while the runtime is shutting down.

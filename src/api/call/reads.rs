@@ -9,8 +9,8 @@ use hydrascale_config::{OidcConfig, PolicyMode};
 use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_netmap::NetmapInput;
 use hydrascale_policy::{Owner, ParsedPolicy};
+use hydrascale_proto::state::v1::AddressPools;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{AddressPools, SetPolicy};
 use hydrascale_raft::{JoinTokenStatus, Status};
 use hydrascale_state::{Part, State};
 use hydrascale_tailnets::Tailnets;
@@ -79,11 +79,6 @@ impl Call {
     pub(crate) async fn policy(&self, state: &State) -> ParsedPolicy {
         self.depend_on([Part::POLICY]);
         self.api.cluster.policy(state).await
-    }
-
-    pub(crate) async fn with_references(&self, op: SetPolicy) -> SetPolicy {
-        self.depend_on([Part::SETTINGS]);
-        self.api.cluster.with_references(op).await
     }
 
     pub(crate) async fn address_pools(

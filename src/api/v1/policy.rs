@@ -18,9 +18,9 @@ use hydrascale_api_types::policy::{
     PolicyResponse, PolicyVersionJson, RollbackRequest,
 };
 use hydrascale_api_types::{NoBody, hujson_format};
-use hydrascale_cluster::{ProposeError, retired_tag_warnings};
+use hydrascale_cluster::{ProposeError, attach_references, retired_tag_warnings};
 use hydrascale_config::PolicyMode;
-use hydrascale_policy::Warnings;
+use hydrascale_policy::CheckedPolicy;
 use hydrascale_proto::state::v1::{RefusalCode, SetPolicy};
 use hydrascale_state::{POLICY_BYTES_MAX, Part, PolicyVersion, State};
 use hydrascale_types::Finding;
@@ -134,7 +134,7 @@ fn find_version<'a>(
 }
 
 async fn check(call: Call, _: Path<0>, body: PolicyRequest) -> ApiResult<CheckResponse> {
-    let (_, warnings) = validate(call.state(), body.policy).await?;
+    let (_, CheckedPolicy { warnings, .. }) = validate(&call, call.state(), body.policy).await?;
     let diagnostics = warnings
         .shown()
         .map(|warning| PolicyDiagnostic {
@@ -146,14 +146,21 @@ async fn check(call: Call, _: Path<0>, body: PolicyRequest) -> ApiResult<CheckRe
     Ok(CheckResponse { warnings: warnings.lines(), diagnostics })
 }
 
-/// Validates a policy and returns its text and warnings. Runs on a blocking thread, because it
+/// Validates a policy and returns it with the results. Runs on a blocking thread, because it
 /// takes a while for many nodes.
-pub(crate) async fn validate(state: Arc<State>, text: String) -> ApiResult<(String, Warnings)> {
+pub(crate) async fn validate(
+    call: &Call,
+    state: Arc<State>,
+    text: String,
+) -> ApiResult<(String, CheckedPolicy)> {
     if text.len() > POLICY_BYTES_MAX {
         let detail = format!("the policy is longer than {POLICY_BYTES_MAX} bytes; shorten it");
         return Err(ApiError::new(ErrorKind::TooLarge, detail).at("body.policy"));
     }
-    let check = move || hydrascale_policy::check(&text, &state).map(|warnings| (text, warnings));
+    let input = call.streams().newest_netmap_input();
+    let check = move || {
+        input.engine.check_policy(&input.state, &text, &state).map(|checked| (text, checked))
+    };
     let checked = run_blocking(check).await?;
     checked.map_err(|errors| invalid_policy(&errors))
 }
@@ -207,10 +214,11 @@ pub(crate) async fn set_policy(
     let current = Arc::clone(&state);
     let replaces = run_blocking(move || expected_version(condition, &current)).await??;
     let known = dependent_warnings(call, &state).await;
-    let (text, checked) = validate(state, text).await?;
-    let mut warnings = checked.lines();
+    let (text, checked) = validate(call, state, text).await?;
+    let mut warnings = checked.warnings.lines();
     let op = SetPolicy { text, comment, author, replaces, references: None };
-    let done = call.propose(call.with_references(op).await).await.map_err(if_match_error)?;
+    let done =
+        call.propose(attach_references(op, checked.references)).await.map_err(if_match_error)?;
     let state = call.newest_state();
     let gone =
         || ApiError::new(ErrorKind::Conflict, "the policy was changed again in the meantime");

@@ -70,8 +70,8 @@ async fn validate(call: Call, _: Path<1>, body: RawBody<File>) -> ApiResult<Resp
     let current = Arc::clone(&state);
     let text = run_blocking(move || whole_policy(text, &current)).await??;
     // Tailscale's tools take warnings in `data` for a failure, so they have a field of their own.
-    let (message, warnings) = match policy::validate(state, text).await {
-        Ok((_, warnings)) => (None, warnings.lines()),
+    let (message, warnings) = match policy::validate(&call, state, text).await {
+        Ok((_, checked)) => (None, checked.warnings.lines()),
         Err(error) => (Some(error.to_string()), Vec::new()),
     };
     Ok(Json(ValidationResponse { message, warnings }).into_response())

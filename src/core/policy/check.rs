@@ -7,6 +7,7 @@ pub(crate) mod spelling;
 use std::collections::BTreeSet;
 use std::fmt;
 
+use hydrascale_proto::state::v1::PolicyReferences;
 use hydrascale_state::{POLICY_BYTES_MAX, ROUTER_PRIORITY, State};
 use hydrascale_syntax::hujson::{self, Kind};
 use hydrascale_syntax::{PolicyError, PolicyErrors, Position, hidden_characters};
@@ -18,8 +19,10 @@ pub(crate) use self::run_tests::tested;
 use super::attributes::{DISABLE_HYBRID_HANDSHAKES, disables_hybrid_handshakes, harm, risk};
 use super::budget::admission::admit;
 use super::document::{Document, Text, tag_warning};
+use super::engine::Engine;
 use super::funnel::funnel_warnings;
 use super::node_table::NodeTable;
+use super::references::references_of;
 use super::requestable::lasting_uses;
 use super::selector::{LocatedSelector, Selector};
 use crate::attributes::known::attribute_warning;
@@ -92,12 +95,48 @@ impl fmt::Display for Warnings {
 /// All errors of the policy. A text without content is an error as well: in the policy language it
 /// allows everything, but it is more likely a mistake.
 pub fn check(text: &str, state: &State) -> Result<Warnings, PolicyErrors> {
+    check_with(text, state, NodeTable::for_tests).map(|(_, warnings)| warnings)
+}
+
+/// Results of the validation of a policy that can be set.
+#[derive(Debug)]
+pub struct CheckedPolicy {
+    /// Warnings for its author.
+    pub warnings: Warnings,
+    /// Names and addresses to store with it.
+    pub references: PolicyReferences,
+}
+
+impl Engine {
+    /// Like [`check()`], but faster, because it reuses this engine's nodes. `own_state` is the state
+    /// for which the engine is compiled; the result depends only on `text` and `state`.
+    ///
+    /// # Errors
+    /// As [`check()`].
+    pub fn check_policy(
+        &self,
+        own_state: &State,
+        text: &str,
+        state: &State,
+    ) -> Result<CheckedPolicy, PolicyErrors> {
+        let table = |tested: &State| self.table.reused_for_tests(own_state, tested);
+        let (document, warnings) = check_with(text, state, table)?;
+        Ok(CheckedPolicy { warnings, references: references_of(&document, state) })
+    }
+}
+
+/// `table` returns the nodes for the tests, and is called only if there are any.
+fn check_with(
+    text: &str,
+    state: &State,
+    table: impl Fn(&State) -> NodeTable,
+) -> Result<(Document, Warnings), PolicyErrors> {
     check_length(text)?;
     // The tests are about the file, whoever has access on request at the moment.
     let lasting = state.without_expired_access(Timestamp::from_unix_ms(i64::MAX));
     let state = lasting.as_ref().unwrap_or(state);
     let run = |document: &Document, term_entries| match document.has_tests() {
-        true => run_tests::run(document, term_entries, &NodeTable::for_tests(state)),
+        true => run_tests::run(document, term_entries, &table(state)),
         false => Outcome::default(),
     };
     let (document, mut warnings) = validate(text, &PolicyUsers::of(state), Some(state), run)?;
@@ -117,7 +156,7 @@ pub fn check(text: &str, state: &State) -> Result<Warnings, PolicyErrors> {
             errors.push(error.at, error.message);
         }
     }
-    errors.or(warnings)
+    errors.or((document, warnings))
 }
 
 fn check_length(text: &str) -> Result<(), PolicyErrors> {
@@ -215,13 +254,10 @@ fn validate(
 
 /// Validates a policy for these nodes and users, and compiles it.
 #[cfg(test)]
-pub(super) fn check_for(
-    text: &str,
-    table: NodeTable,
-) -> Result<(super::Engine, Warnings), PolicyErrors> {
+pub(super) fn check_for(text: &str, table: NodeTable) -> Result<(Engine, Warnings), PolicyErrors> {
     let run = |document: &Document, size| run_tests::run(document, size, &table);
     let (document, warnings) = validate(text, &table.users, None, run)?;
-    Ok((super::Engine::compile(document.into(), table), warnings))
+    Ok((Engine::compile(document.into(), table), warnings))
 }
 
 /// Returns warnings about attributes that have no effect or do harm.

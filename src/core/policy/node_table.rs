@@ -8,6 +8,7 @@
 //! predecessor.
 
 pub(crate) mod approved_routes;
+mod for_tests;
 mod node_lists;
 pub(crate) mod policy_node;
 pub(crate) mod policy_users;
@@ -96,16 +97,6 @@ impl NodeTable {
         let mut table = Self { nodes: Vector::new(), ..compact.clone() };
         table.fill(self.ids.iter().map(|id| (*id, node(*id))));
         table
-    }
-
-    /// Creates the table for the tests of a policy. It has all nodes, so that a suspension does not
-    /// prevent changes of the policy.
-    pub(super) fn for_tests(state: &State) -> Self {
-        Self {
-            ipv4_prefix: state.tailnet().and_then(|tailnet| tailnet.settings.ipv4_prefix),
-            services: state.services().iter().cloned().collect(),
-            ..Self::with(state, true, BTreeSet::new(), |_| true)
-        }
     }
 
     fn with(
@@ -214,13 +205,23 @@ impl NodeTable {
 
     /// Updates a node from the state; returns `None` if it has not changed.
     fn update(&mut self, id: NodeId, state: &State) -> Result<Option<ChangedNode>, OutOfOrder> {
-        let new = state
+        let node = state
             .node(id)
             .filter(|node| node.is_authorized())
-            .filter(|node| !self.ingress_tags.matches(node))
-            .map(|node| {
-                Arc::new(PolicyNode::of(node, state, self.needs_hostinfo, &self.recorder_tags))
-            });
+            .filter(|node| !self.ingress_tags.matches(node));
+        self.set(id, node, state)
+    }
+
+    /// Fills or empties the index of a node; returns `None` if it has not changed.
+    fn set(
+        &mut self,
+        id: NodeId,
+        node: Option<&Arc<Node>>,
+        state: &State,
+    ) -> Result<Option<ChangedNode>, OutOfOrder> {
+        let new = node.map(|node| {
+            Arc::new(PolicyNode::of(node, state, self.needs_hostinfo, &self.recorder_tags))
+        });
         let size = self.size();
         let index = match self.index_of(id) {
             Some(index) => index,

@@ -16,14 +16,19 @@ pub fn references(text: &str, state: &State) -> PolicyReferences {
     let Ok(document) = Document::parse(text, &PolicyUsers::default()) else {
         return PolicyReferences { defines_all_tags: true, ..PolicyReferences::default() };
     };
+    references_of(&document, state)
+}
+
+/// Returns the references of a parsed policy.
+pub(crate) fn references_of(document: &Document, state: &State) -> PolicyReferences {
     let regions = document.derp_map.iter().flat_map(|map| map.regions.values());
     let relays = regions.flatten().flat_map(|region| &region.nodes);
-    let mut prefixes = prefixes(&document);
+    let mut prefixes = prefixes(document);
     prefixes.retain(|prefix| state.overlaps_tailnet(*prefix));
     PolicyReferences {
-        users: users(&document).into_iter().collect(),
+        users: users(document).into_iter().collect(),
         prefixes: prefixes.iter().map(ToString::to_string).collect(),
-        services: services(&document),
+        services: services(document),
         hosts: relays.map(|relay| relay.host_name.clone()).collect(),
         tags: document.names.tag_owners.keys().cloned().collect(),
         defines_all_tags: document.is_legacy,

@@ -21,9 +21,9 @@ pub(super) async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<AccessR
 /// Validates a policy like `/policy/check`, and compares it with the one in force.
 pub(super) async fn preview(call: Call, _: Path<0>, body: PolicyRequest) -> ApiResult<Preview> {
     let state = call.state();
-    let (text, warnings) = validate(Arc::clone(&state), body.policy).await?;
+    let (text, checked) = validate(&call, Arc::clone(&state), body.policy).await?;
     let changes = run_blocking(move || explain::access_changes(&text, &state))
         .await?
         .map_err(|errors| invalid_policy(&errors))?;
-    Ok(Preview { gained: changes.gained, lost: changes.lost, warnings: warnings.lines() })
+    Ok(Preview { gained: changes.gained, lost: changes.lost, warnings: checked.warnings.lines() })
 }

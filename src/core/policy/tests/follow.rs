@@ -2,6 +2,7 @@
 
 mod large;
 mod policies;
+mod reused_table;
 mod tailnet;
 
 use std::collections::{BTreeMap, BTreeSet};
