@@ -238,7 +238,9 @@ impl MapStreams {
             return Vec::new();
         };
         let cpu = self.inner.context.cluster.cpu().clone();
-        self.inner.budget_findings.get(version, cpu, move || budget_findings::search(&input))
+        let input_version = input.version();
+        let search = move || budget_findings::search(&input);
+        self.inner.budget_findings.get(version, input_version, cpu, search)
     }
 
     /// Returns the input of netmaps as of this log index of a change or later; `None` when the

@@ -18,8 +18,8 @@ const PAUSE_FACTOR: u32 = 4;
 pub(super) struct BudgetFindings {
     /// Version of the policy, and its findings.
     last: Arc<Mutex<(u64, Vec<Finding>)>>,
-    /// Locked during a search and the pause after it.
-    busy: Arc<tokio::sync::Mutex<()>>,
+    /// Version of the last input that was searched. Locked during a search and the pause after it.
+    busy: Arc<tokio::sync::Mutex<Option<u64>>>,
 }
 
 impl BudgetFindings {
@@ -27,15 +27,19 @@ impl BudgetFindings {
     pub(super) fn get(
         &self,
         version: u64,
+        input_version: u64,
         cpu: CpuShare,
         find: impl FnOnce() -> Vec<Finding> + Send + 'static,
     ) -> Vec<Finding> {
-        if let Ok(busy) = Arc::clone(&self.busy).try_lock_owned() {
+        if let Ok(mut busy) = Arc::clone(&self.busy).try_lock_owned()
+            && *busy != Some(input_version)
+        {
             let last = Arc::clone(&self.last);
             tokio::spawn(async move {
                 let start = Instant::now();
                 if let Some(findings) = joined(cpu.spawn(find).await) {
                     *last.lock() = (version, findings);
+                    *busy = Some(input_version);
                 }
                 sleep(start.elapsed().saturating_mul(PAUSE_FACTOR)).await;
                 drop(busy);
@@ -67,14 +71,24 @@ mod tests {
     use super::*;
 
     #[tokio::test]
+    async fn an_unchanged_input_is_not_searched_again() {
+        let cache = BudgetFindings::default();
+        for (input_version, starts) in [(7, true), (7, false), (8, true)] {
+            cache.get(1, input_version, CpuShare::default(), Vec::new);
+            assert_eq!(cache.busy.try_lock().is_err(), starts);
+            drop(cache.busy.lock().await);
+        }
+    }
+
+    #[tokio::test]
     async fn status_neither_waits_for_a_slow_search_nor_starts_another() {
         let cache = BudgetFindings::default();
         let (finish, finished) = oneshot::channel::<Vec<Finding>>();
         let slow = move || finished.blocking_recv().unwrap();
-        assert!(cache.get(1, CpuShare::default(), slow).is_empty());
+        assert!(cache.get(1, 7, CpuShare::default(), slow).is_empty());
 
         let (start, started) = oneshot::channel();
-        cache.get(1, CpuShare::default(), move || {
+        cache.get(1, 8, CpuShare::default(), move || {
             start.send(()).unwrap();
             Vec::new()
         });
@@ -83,7 +97,7 @@ mod tests {
         let finding = Finding::new(FindingCode::PolicyOverBudget, "policy", "too large");
         finish.send(vec![finding]).unwrap();
         let _idle = cache.busy.lock().await;
-        assert_eq!(cache.get(1, CpuShare::default(), Vec::new).len(), 1);
-        assert!(cache.get(2, CpuShare::default(), Vec::new).is_empty());
+        assert_eq!(cache.get(1, 8, CpuShare::default(), Vec::new).len(), 1);
+        assert!(cache.get(2, 9, CpuShare::default(), Vec::new).is_empty());
     }
 }
