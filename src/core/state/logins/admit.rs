@@ -85,6 +85,7 @@ impl Txn<'_> {
     ) -> Result<NodeId, Refusal> {
         let hostinfo = hostinfo::parse(registration.hostinfo_json)?;
         let wanted = hostinfo.decoded.request_tags.clone();
+        self.finish_pending_device(registration.machine_key);
         let (state, node) = self.find_node(registration, credential, &wanted)?;
         let validity = self.check_credential(credential, node.as_deref(), &wanted);
         let kind = match validity {

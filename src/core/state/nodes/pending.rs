@@ -11,7 +11,7 @@ mod tests;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hydrascale_proto::state::v1::PendingNodesRow;
+use hydrascale_proto::state::v1::{PendingNode, PendingNodesRow};
 use hydrascale_types::NodeId;
 
 use crate::{Change, Entity, NodeChange, State};
@@ -22,9 +22,13 @@ const BLOCK_NODES: u64 = 256;
 impl State {
     /// Returns true if the node is revoked, and a later entry deletes it.
     pub(crate) fn awaits_deletion(&self, id: NodeId) -> bool {
-        let row = self.pending_nodes.get(&(id.0 / BLOCK_NODES));
-        let pending = row.and_then(|row| row.nodes.iter().find(|node| node.node_id == id.0));
-        pending.is_some_and(|node| node.revoked.contains(&Entity::Node(id).to_string()))
+        self.pending_change(id)
+            .is_some_and(|node| node.revoked.contains(&Entity::Node(id).to_string()))
+    }
+
+    fn pending_change(&self, id: NodeId) -> Option<&PendingNode> {
+        let nodes = &self.pending_nodes.get(&(id.0 / BLOCK_NODES))?.nodes;
+        nodes.get(nodes.binary_search_by_key(&id.0, |node| node.node_id).ok()?)
     }
 
     pub(crate) fn index_pending_nodes(

@@ -4,11 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{PendingNode, PendingNodesRow, Refusal};
-use hydrascale_types::{NodeId, Timestamp};
+use hydrascale_types::{MachineKey, NodeId, Timestamp};
 
 use super::BLOCK_NODES;
 use crate::apply::txn::Txn;
 use crate::{Approval, Entity};
+
+/// Maximum number of pending nodes that one login changes. A device has a node for each of its users.
+const NODES_PER_LOGIN_MAX: usize = 8;
 
 impl Txn<'_> {
     /// Suspends or restores nodes, as their owners and their tailnet now require.
@@ -117,10 +120,42 @@ impl Txn<'_> {
                 self.count_routes(NodeId(change.node_id));
                 self.change_node(change);
             }
-            match nodes.as_slice() {
-                [] => self.delete::<PendingNodesRow>(row.block),
-                rest => self.put(PendingNodesRow { block: row.block, nodes: rest.to_vec() }),
-            }
+            self.store_block(row.block, nodes.as_slice().to_vec());
+        }
+    }
+
+    /// Changes the pending nodes of a device that logs in, so that no earlier command undoes the login.
+    pub(crate) fn finish_pending_device(&mut self, machine: MachineKey) {
+        if self.state.pending_nodes.is_empty() {
+            return;
+        }
+        // A limited caller must not undo a revocation, and its checks cannot see a pending one.
+        let is_limited = self.authority().is_limited();
+        let changes: Vec<PendingNode> = self
+            .state
+            .nodes_by_machine(machine)
+            .filter(|node| node.is_pending && (!is_limited || self.state.awaits_deletion(node.id)))
+            .filter_map(|node| self.state.pending_change(node.id).cloned())
+            .take(NODES_PER_LOGIN_MAX)
+            .collect();
+        let caller = self.caller.take();
+        for change in changes {
+            self.count_routes(NodeId(change.node_id));
+            self.change_node(&change);
+            let block = change.node_id / BLOCK_NODES;
+            let listed =
+                self.state.pending_nodes.get(&block).into_iter().flat_map(|row| &row.nodes);
+            let others = listed.filter(|other| other.node_id != change.node_id).cloned().collect();
+            self.store_block(block, others);
+        }
+        self.caller = caller;
+    }
+
+    fn store_block(&mut self, block: u64, nodes: Vec<PendingNode>) {
+        if nodes.is_empty() {
+            self.delete::<PendingNodesRow>(block);
+        } else {
+            self.put(PendingNodesRow { block, nodes });
         }
     }
 

@@ -4,7 +4,7 @@ use hydrascale_proto::state::v1::refresh_user::Answer;
 use hydrascale_proto::state::v1::{self, Command};
 
 use super::*;
-use crate::testing::{START, Tailnet, auth_key, is_refused, large_router, op, refusal};
+use crate::testing::{START, Tailnet, auth_key, done_id, is_refused, large_router, op, refusal};
 use crate::{Applied, ApplyContext};
 
 /// State without the checks of the test tailnet, which reload all rows after each command.
@@ -158,4 +158,20 @@ fn a_limited_key_cannot_delete_a_refused_node_in_a_later_entry() {
     let (code, message) = refusal(&net.apply(revoke));
     assert_eq!(code, v1::RefusalCode::Forbidden, "{message}");
     assert_eq!(net.with_access().len(), 40);
+}
+
+#[test]
+fn a_pending_deletion_does_not_undo_a_later_login() {
+    let mut net = Routers::new(30, 1024);
+    net.apply(revoke_key_of_alice());
+    assert!(net.0.awaits_deletion(NodeId(9)));
+    assert!(is_refused(&net.apply(op::register(9, "alice"))));
+
+    net.apply(auth_key("fresh", 1));
+    assert_eq!(done_id(&net.apply(op::register(9, "fresh"))), 32);
+    assert_eq!(net.with_access(), [31, 32]);
+    net.restart();
+    net.finish();
+    assert_eq!(net.with_access(), [31, 32]);
+    assert!(net.0.node(NodeId(32)).unwrap().approved_routes.is_empty());
 }
