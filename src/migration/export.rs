@@ -12,6 +12,8 @@ use hydrascale_types::{MachinePrivateKey, Timestamp};
 
 /// Returns the tailnet as a document.
 pub fn export(state: &State, noise_key: &MachinePrivateKey, now: Timestamp) -> Document {
+    // A document cannot say that a node is about to be deleted, expired or lose its routes.
+    let state = &state.with_pending_changes(now);
     let mut document = Document {
         format: Format::V1,
         noise_private_key: Some(noise_key.expose_text()),

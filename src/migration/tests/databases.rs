@@ -7,6 +7,7 @@ use hydrascale_policy::Engine;
 use hydrascale_proto::state::v1;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::secret::{SecretKind, SecretText};
+use hydrascale_state::testing::{Tailnet, large_router};
 use hydrascale_types::{NodeId, UserId};
 
 use super::importer::{Importer, NOISE_KEY, V22, V25, V30};
@@ -193,4 +194,15 @@ fn a_permanent_node_is_not_exported_as_ephemeral() {
     other.source.database = HeadscaleDatabase::File(dir.join("db.sqlite"));
     other.import();
     assert!(!other.node(20).ephemeral);
+}
+
+#[test]
+fn an_export_does_not_revive_nodes_that_await_deletion() {
+    let mut net = Tailnet::builder().user("alice").build();
+    for op in (1..=20).flat_map(|id| large_router(id, "alice", 1024)) {
+        net.ok(op);
+    }
+    net.ok(v1::RevokeStolen { credential: "auth-key:1".to_owned(), with_nodes: true });
+    assert!(net.state.node_count() > 0);
+    assert!(export(&net.state, &NOISE_KEY, net.now).nodes.is_empty());
 }

@@ -11,15 +11,27 @@ mod tests;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::{PendingNode, PendingNodesRow};
-use hydrascale_types::NodeId;
+use hydrascale_types::{NodeId, Timestamp};
 
-use crate::{Change, Entity, NodeChange, State};
+use crate::apply::txn::Txn;
+use crate::{ApplyContext, Change, Entity, NodeChange, State};
 
 /// Number of consecutive node IDs that share a row, so that listing many nodes writes few rows.
 const BLOCK_NODES: u64 = 256;
 
 impl State {
+    /// Returns a copy in which all pending nodes have been changed. This work has no budget.
+    #[must_use]
+    pub fn with_pending_changes(&self, now: Timestamp) -> Self {
+        let ctx = ApplyContext { index: 0, now, level: FEATURE_LEVELS.min };
+        let mut txn = Txn::new(self.clone(), &ctx);
+        txn.continue_pending_nodes();
+        txn.elect_primaries(self);
+        txn.state.into_inner()
+    }
+
     /// Returns true if the node is revoked, and a later entry deletes it.
     pub(crate) fn awaits_deletion(&self, id: NodeId) -> bool {
         self.pending_change(id)
