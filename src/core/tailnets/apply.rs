@@ -131,16 +131,22 @@ impl Tailnets {
             });
         }
         applied.changes.first = own.change;
-        for id in followers {
-            self.follow(ctx, id, &mut applied);
+        for id in &followers {
+            self.follow(ctx, *id, followers.len(), &mut applied);
         }
         Ok(applied)
     }
 
     /// Creates, updates or removes an additional tailnet, as its entry in the first one says.
-    fn follow(&mut self, ctx: &ApplyContext, id: TailnetId, applied: &mut Applied) {
+    fn follow(
+        &mut self,
+        ctx: &ApplyContext,
+        id: TailnetId,
+        followers: usize,
+        applied: &mut Applied,
+    ) {
         let Some(entry) = self.first.additional_tailnets().get(id) else {
-            let deletions = self.start_removal(id, ctx.level);
+            let deletions = self.start_removal(id, ctx.level, followers);
             applied.add(id, deletions, Change::default());
             return self.set(id, None);
         };
@@ -148,7 +154,7 @@ impl Tailnets {
             || State::of_additional_tailnet(&self.first, entry),
             |tailnet| State::clone(tailnet),
         );
-        let own = state.follow(ctx, &self.first, entry, applied.set_time);
+        let own = state.follow(ctx, &self.first, entry, applied.set_time, followers);
         if !own.writes.is_empty() || !own.change.is_empty() {
             applied.add(id, own.writes, own.change);
         }

@@ -30,13 +30,23 @@ impl PartialEq for Remains {
 }
 
 impl Tailnets {
-    /// Returns the first deletions for a tailnet that has lost its entry.
-    pub(super) fn start_removal(&mut self, id: TailnetId, level: u32) -> Vec<RowWrite> {
+    /// Returns the first deletions for a tailnet that has lost its entry. If the log entry has other
+    /// `followers`, ticks delete all rows.
+    pub(super) fn start_removal(
+        &mut self,
+        id: TailnetId,
+        level: u32,
+        followers: usize,
+    ) -> Vec<RowWrite> {
         let Some(state) = self.additional.get(&id) else { return Vec::new() };
         if level < LEVEL_0_2 {
             return state.rows().map(|row| RowWrite::Delete(row.key)).collect();
         }
         let remains = Remains(Box::new(State::clone(state)));
+        if followers > 1 {
+            self.removed.insert(id, remains);
+            return vec![RowWrite::Put(marker())];
+        }
         let mut writes = self.purge(id, remains);
         writes.extend(self.removed.contains_key(&id).then(|| RowWrite::Put(marker())));
         writes

@@ -2,6 +2,7 @@ use hydrascale_proto::state::v1::command::Op;
 mod releases;
 mod removal;
 mod stored;
+mod work;
 
 use hydrascale_proto::state::v1::{self, Command, Quota, QuotaValue, outcome};
 use hydrascale_state::testing::{Tailnet, login, op};

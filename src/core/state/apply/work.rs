@@ -41,8 +41,23 @@ pub(crate) struct Work {
 impl Work {
     /// Creates a full budget. It has no limit below the feature level that introduced it.
     pub(crate) const fn new(level: u32) -> Self {
-        let limit = if level >= LEVEL_0_2 { ENTRY_STEPS } else { u64::MAX };
+        Self::with_steps(level, ENTRY_STEPS)
+    }
+
+    /// Creates the budget of one of several tailnets that an entry changes. The shares are equal, so
+    /// that the result in one tailnet does not depend on the contents of another.
+    pub(crate) fn share(level: u32, tailnets: usize) -> Self {
+        Self::with_steps(level, ENTRY_STEPS / tailnets.max(1) as u64)
+    }
+
+    const fn with_steps(level: u32, steps: u64) -> Self {
+        let limit = if level >= LEVEL_0_2 { steps } else { u64::MAX };
         Self { entry: Meter::new("entry_steps", limit), operation: None }
+    }
+
+    /// Leaves all further work that can wait to later entries.
+    pub(crate) fn spend_all(&self) {
+        self.entry.add(ENTRY_STEPS as usize + 1);
     }
 
     pub(crate) fn add(&self, steps: usize) {

@@ -8,25 +8,36 @@ use hydrascale_types::Timestamp;
 use crate::apply::Applied;
 use crate::apply::result::{OpResult, done};
 use crate::apply::txn::{ApplyContext, Txn};
+use crate::apply::work::Work;
 use crate::tables::convert::settings_from_proto;
 use crate::{Settings, State, Tailnet};
 
 impl State {
     /// Brings an additional tailnet in line with the rows of the cluster in `first`, and with the
     /// time that the cluster's command has set. The first call creates the tailnet's rows.
+    /// `followers` is the number of tailnets that share the budget of the log entry.
     pub fn follow(
         &mut self,
         ctx: &ApplyContext,
         first: &Self,
         entry: &Arc<TailnetEntry>,
         set_time: Option<Timestamp>,
+        followers: usize,
     ) -> Applied {
         let mut txn = Txn::new(self.clone(), ctx);
+        txn.work = Work::share(ctx.level, followers);
         txn.state.point_to(first, entry);
         if self.entry() != Some(entry) {
             txn.change.tailnets.insert(self.id());
         }
-        let result = txn.run_step("", |txn| txn.follow(self, first, set_time));
+        let result = txn.run_step("", |txn| {
+            let result = txn.follow(self, first, set_time);
+            if followers > 1 {
+                // Even one deadline can cost far more than the share, so ticks process them.
+                txn.work.spend_all();
+            }
+            result
+        });
         txn.announce_resplit_routers(self);
         txn.commit(self, result)
     }
