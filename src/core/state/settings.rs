@@ -74,7 +74,16 @@ impl State {
                 sources.insert(setting, source);
             }
         }
-        let has_changed = self.settings() != Some(&values);
+        // Deadlines depend on no other settings.
+        let periods = |settings: &Settings| {
+            [
+                settings.stream_grace,
+                settings.replica_grace,
+                settings.ephemeral_inactivity,
+                settings.login_ttl,
+            ]
+        };
+        let has_changed = self.settings().map(periods) != Some(periods(&values));
         self.settings = Some(Arc::new(Resolved { values, sources }));
         if has_changed {
             self.refresh_all_deadlines();

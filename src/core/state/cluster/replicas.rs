@@ -142,13 +142,32 @@ impl State {
     pub(crate) fn index_replica(
         &mut self,
         id: &ReplicaId,
-        _old: Option<&Replica>,
+        old: Option<&Replica>,
         new: Option<&Replica>,
     ) {
         if let Some(region) = new.and_then(|replica| replica.region_id) {
             self.index.replica_by_region.insert(region, *id);
         }
-        let nodes: Vec<NodeId> = self.index.map_streams_by_replica.get(*id).copied().collect();
+        self.refresh_replica_deadlines(*id, old, new);
+    }
+
+    /// Recomputes the deadlines of a replica's nodes if it has started, failed or been removed.
+    pub(crate) fn refresh_replica_deadlines(
+        &mut self,
+        id: ReplicaId,
+        old: Option<&Replica>,
+        new: Option<&Replica>,
+    ) {
+        let is_unchanged = old.zip(new).is_some_and(|(old, new)| {
+            old.incarnation == new.incarnation
+                && old.down_since == new.down_since
+                && old.removed_at == new.removed_at
+                && old.ended == new.ended
+        });
+        if is_unchanged {
+            return;
+        }
+        let nodes: Vec<NodeId> = self.index.map_streams_by_replica.get(id).copied().collect();
         for node in nodes {
             self.refresh_map_stream_deadline(node);
         }

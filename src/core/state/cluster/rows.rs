@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use hydrascale_proto::state::v1::TailnetEntry;
-use hydrascale_types::{NodeId, TailnetId};
+use hydrascale_types::TailnetId;
 
 use crate::State;
 
@@ -74,11 +74,13 @@ impl State {
         self.index.replica_by_region = first.index.replica_by_region.clone();
         let old = std::mem::replace(&mut self.replicas, first.replicas.clone());
         if !old.ptr_eq(&self.replicas) {
-            let streams: Vec<NodeId> = self.map_streams.keys().copied().collect();
-            for id in streams {
-                self.refresh_map_stream_deadline(id);
+            for (id, new) in &first.replicas {
+                self.refresh_replica_deadlines(
+                    *id,
+                    old.get(id).map(Arc::as_ref),
+                    Some(new.as_ref()),
+                );
             }
-            self.refresh_ephemeral_timers();
         }
     }
 }
