@@ -90,9 +90,14 @@ impl Txn<'_> {
             return;
         };
         let expired: Vec<NodeId> = self.state.index.deadlines.expiries_at(at).collect();
+        let mut deferred = Vec::new();
         for id in &expired {
+            if self.work.is_spent() && self.state.node(*id).is_some_and(|node| node.is_large()) {
+                deferred.push(*id);
+            }
             self.announce_key_expiry(*id);
         }
+        self.defer_elections(&deferred);
         self.announced_until(at);
         for id in expired {
             self.state.refresh_node_deadlines(id);

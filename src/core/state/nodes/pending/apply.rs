@@ -24,6 +24,12 @@ impl Txn<'_> {
         self.change_nodes(ids, Some(self.now().unix_ms()));
     }
 
+    /// Leaves the elections for the subnets of nodes that have no access to later entries.
+    pub(crate) fn defer_elections(&mut self, ids: &[NodeId]) {
+        let unchanged = |id: &NodeId| PendingNode { node_id: id.0, ..PendingNode::default() };
+        self.defer(ids.iter().map(unchanged).collect());
+    }
+
     /// Cancels the expiry of those nodes that are still waiting for it.
     pub(crate) fn cancel_pending_expiries(&mut self, ids: &BTreeSet<NodeId>) {
         for block in BTreeSet::from_iter(ids.iter().map(|id| id.0 / BLOCK_NODES)) {

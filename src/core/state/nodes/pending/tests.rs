@@ -175,3 +175,31 @@ fn a_pending_deletion_does_not_undo_a_later_login() {
     assert_eq!(net.with_access(), [31, 32]);
     assert!(net.0.node(NodeId(32)).unwrap().approved_routes.is_empty());
 }
+
+#[test]
+fn large_routers_whose_keys_expire_together_have_their_elections_in_several_entries() {
+    let mut net = Routers::new(40, 1024);
+    let now = Timestamp::from_unix_ms(START.unix_ms() + 1000);
+    for id in 1..=40 {
+        net.apply(op::set_expiry(id, Some(now.unix_ms())));
+    }
+    let ctx = ApplyContext { index: 101, now, level: LEVEL_0_2 };
+    for has_more in [true, false] {
+        net.0.apply(&ctx, &Command { op: Some(op::tick()) }).unwrap();
+        assert_eq!(net.0.nodes().any(|node| node.is_pending), has_more);
+        assert_eq!(net.0.primary_router("10.0.0.0/24".parse().unwrap()), Some(NodeId(41)));
+    }
+}
+
+#[test]
+fn failed_probes_of_many_large_routers_take_several_rounds() {
+    let mut net = Routers::new(20, 1024);
+    net.apply(op::replica_up(1, 1));
+    for id in 1..=20 {
+        net.apply(op::open_stream(id, 1, 1));
+    }
+    for failing in [13, 20] {
+        net.apply(v1::SetRouterHealth { failing: (1..=20).collect(), healthy: Vec::new() });
+        assert_eq!(net.0.failing_routers().count(), failing);
+    }
+}

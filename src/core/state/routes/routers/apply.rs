@@ -17,6 +17,7 @@ use crate::{NodeChange, Replica, State};
 type Failbacks = BTreeMap<IpNet, bool>;
 
 impl Txn<'_> {
+    /// Stores results while the entry has budget. The next round of probes repeats the others.
     pub(crate) fn set_router_health(&mut self, op: &SetRouterHealth) -> OpResult {
         let mut failbacks = Failbacks::new();
         for (ids, failing) in [(&op.failing, true), (&op.healthy, false)] {
@@ -24,6 +25,10 @@ impl Txn<'_> {
                 if self.state.is_online_router(id) && self.state.router_row(id).failing != failing {
                     self.put_router(id, failing, &mut failbacks);
                     self.announce_routes(id);
+                    self.count_routes(id);
+                    if self.work.is_spent() {
+                        return Ok(done(0));
+                    }
                 }
             }
         }
@@ -199,13 +204,17 @@ impl Txn<'_> {
     }
 
     /// Forgets the failures of the routers in the region of a replica that has returned. Their site
-    /// was probably cut off, and they kept working for its clients.
+    /// was probably cut off, and they kept working for its clients. Routers beyond the entry's budget
+    /// wait for the usual delay.
     pub(crate) fn forgive_routers_near(&mut self, before: &Replica) {
         let is_up = self.state.replica(before.id).is_some_and(|now| now.down_since.is_none());
         if before.down_since.is_none() || !is_up || before.region_id.is_none() {
             return;
         }
         for row in self.state.routers.clone().values().filter(|row| row.has_failed) {
+            if self.work.is_spent() {
+                return;
+            }
             let id = NodeId(row.node_id);
             let region = self.state.node(id).and_then(|node| self.state.services.region_of(node));
             if region == before.region_id {
