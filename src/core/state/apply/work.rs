@@ -149,14 +149,14 @@ fn must_succeed(op: &Op) -> bool {
     if let Op::PutScimGroup(group) = op {
         return group.add.is_empty() || group.remove_others || !group.remove.is_empty();
     }
-    // The other deletions and revocations write few rows, and stay far below the limit.
+    // Even a small deletion can rewrite large rows, or free a long chain of creators.
+    if ["Delete", "Expire", "Revoke"].iter().any(|verb| op.name().starts_with(*verb)) {
+        return true;
+    }
     matches!(
         op,
         Op::BackfillAddresses(_)
             | Op::DecideGrace(_)
-            | Op::DeleteNode(_)
-            | Op::DeleteRequestableGroup(_)
-            | Op::DeleteScimGroup(_)
             | Op::DestroyUser(_)
             | Op::DisableLock(_)
             | Op::LogoutNode(_)
@@ -165,7 +165,7 @@ fn must_succeed(op: &Op) -> bool {
             | Op::PutScimUser(_)
             | Op::RefreshUser(_)
             | Op::ResetTime(_)
-            | Op::RevokeStolen(_)
+            | Op::SetNodeExpiry(_)
             | Op::SetUserSuspended(_)
             | Op::Tick(_)
     )
