@@ -1,5 +1,7 @@
 //! Routes under `/user`.
 
+use std::time::Duration;
+
 use hydrascale_api_types::users::{self as endpoints, CreateRequest, UserResponse, UsersResponse};
 use hydrascale_api_types::{NoBody, UserJson, Warnings};
 use hydrascale_config::{OidcConfig, ProviderConfig};
@@ -10,12 +12,17 @@ use hydrascale_proto::state::v1::{
 use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::{Name, Part, State, User, UserRole};
 use hydrascale_types::UserId;
+use tokio::time::{Instant, sleep};
 
 use super::policy::new_policy_warnings;
 use crate::body::{checked_text, parse_id, parse_role};
 use crate::call::Call;
 use crate::error::{ApiError, ApiResult, ErrorKind};
 use crate::routes::{Path, Routes};
+
+/// Longest wait for the deletion of a user's revoked nodes. Two attempts fit into a request's timeout.
+const NODE_DELETION_WAIT: Duration = Duration::from_secs(10);
+const NODE_DELETION_POLL: Duration = Duration::from_millis(100);
 
 pub(crate) fn routes() -> Routes {
     Routes::default()
@@ -150,6 +157,12 @@ pub(crate) async fn propose_deletion(
     before: &State,
     user_id: u64,
 ) -> ApiResult<Vec<String>> {
+    let deadline = Instant::now() + NODE_DELETION_WAIT;
+    let mut must_wait = before.is_deleting_nodes_of(UserId(user_id));
+    while must_wait && Instant::now() < deadline {
+        sleep(NODE_DELETION_POLL).await;
+        must_wait = call.newest_state().is_deleting_nodes_of(UserId(user_id));
+    }
     call.propose(Op::DestroyUser(DestroyUser { user_id })).await?;
     new_policy_warnings(call, before, &call.newest_state()).await
 }
@@ -159,4 +172,37 @@ fn user_response(state: &State, id: UserId, warnings: Vec<String>) -> ApiResult<
         ApiError::new(ErrorKind::Conflict, format!("user {id} was destroyed in the meantime"))
     })?;
     Ok(UserResponse { user: UserJson::with_groups(user), warnings })
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_proto::state::v1::RevokeStolen;
+    use hydrascale_state::testing::{auth_key, large_router, op};
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::TestTailnet;
+
+    #[tokio::test(start_paused = true)]
+    async fn nodes_that_await_deletion_do_not_block_the_deletion_of_their_user() {
+        let tailnet = TestTailnet::new().await;
+        tailnet.cluster.finalize_upgrade().await.unwrap();
+        tailnet.user("alice").await;
+        tailnet.propose(auth_key("alice", 1)).await;
+        for command in (1..=15).flat_map(|id| large_router(id, "alice", 1024)) {
+            tailnet.propose(command).await;
+        }
+        tailnet
+            .propose(RevokeStolen { credential: "auth-key:1".to_owned(), with_nodes: true })
+            .await;
+        let (_, error) = tailnet.call("DELETE", "/user/1", None).await;
+        assert!(error.to_string().contains("still being deleted"), "{error}");
+
+        let tick = async {
+            sleep(Duration::from_secs(1)).await;
+            tailnet.propose(op::tick()).await;
+        };
+        tokio::join!(tailnet.ok("DELETE", "/user/1", json!({})), tick);
+        assert_eq!(tailnet.cluster.state().users().count(), 0);
+    }
 }

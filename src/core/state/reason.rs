@@ -526,6 +526,7 @@ hydrascale_machine::reasons! {
     user_name_start_invalid(name) "username must start with a letter: {name:?}";
     user_name_taken(name) "user already exists: {name:?}; choose another name";
     user_name_too_short(name) "username must be at least 2 characters long: {name:?}";
+    user_nodes_being_deleted(id) "the nodes of user {id} are still being deleted: try again shortly";
     user_name_with_two_ats(name) "username cannot contain more than one '@': {name:?}";
     user_node_limit(max)
         "the user has reached its limit of {max} nodes: ask an administrator to delete one or to \

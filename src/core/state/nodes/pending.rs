@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::{PendingNode, PendingNodesRow};
-use hydrascale_types::{NodeId, Timestamp};
+use hydrascale_types::{NodeId, Timestamp, UserId};
 
 use crate::apply::txn::Txn;
 use crate::{ApplyContext, Change, Entity, NodeChange, State};
@@ -30,6 +30,12 @@ impl State {
         txn.continue_pending_nodes();
         txn.elect_primaries(self);
         txn.state.into_inner()
+    }
+
+    /// Returns true if the user has nodes, and later entries delete all of them.
+    pub fn is_deleting_nodes_of(&self, user: UserId) -> bool {
+        let mut nodes = self.nodes_by_user(user).peekable();
+        nodes.peek().is_some() && nodes.all(|node| self.awaits_deletion(node.id))
     }
 
     /// Returns true if the node is revoked, and a later entry deletes it.

@@ -69,6 +69,9 @@ impl Txn<'_> {
     pub(crate) fn destroy_user(&mut self, op: &DestroyUser) -> OpResult {
         let id = UserId(op.user_id);
         let user = self.existing_user(id)?;
+        if self.state.is_deleting_nodes_of(id) {
+            return Err(refuse(RefusalCode::Precondition, reason::user_nodes_being_deleted(id)));
+        }
         if let Some(node) = self.state.nodes_by_user(id).next() {
             return Err(refuse(RefusalCode::Precondition, reason::user_has_nodes(node.id)));
         }
