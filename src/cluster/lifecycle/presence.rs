@@ -181,6 +181,25 @@ mod tests {
         assert_eq!(pending(), [0, 0]);
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn a_new_leader_finishes_a_large_suspension() {
+        let (cluster, control) = Tailnet::builder().start().await;
+        cluster.finalize_upgrade().await.unwrap();
+        let user = add_routers(&cluster, 1..21).await;
+        cluster.ok(op::suspend(user, true)).await;
+        control.join(ReplicaId(2)).await.unwrap();
+        cluster.transfer_leadership(Some(ReplicaId(2))).await.unwrap();
+        sleep(DOWN_AFTER).await;
+
+        let mut tasks = JoinSet::new();
+        spawn_presence(cluster.clone(), 1, &mut tasks);
+        sleep(DOWN_AFTER).await;
+        assert!(cluster.state().nodes().any(|node| node.is_pending));
+        cluster.transfer_leadership(Some(ReplicaId(1))).await.unwrap();
+        sleep(DOWN_AFTER).await;
+        assert!(cluster.state().nodes().all(|node| node.owner_suspended && !node.is_pending));
+    }
+
     #[test]
     fn a_replica_on_slow_machines_counts_as_dead_before_its_nodes_grace_is_over() {
         assert_eq!(down_after(1), Duration::from_secs(10));
