@@ -24,7 +24,7 @@ use super::consensus::Consensus;
 use super::error::{ProposeError, ReadError};
 use super::freshness::Freshness;
 use super::machine::Machine;
-use super::metrics::ClusterMetrics;
+use super::metrics::{ClusterMetrics, Limit};
 use super::paths::{PathLinks, PathReports};
 use super::policy::PolicyReader;
 use super::proposals::Proposals;
@@ -300,6 +300,9 @@ impl Cluster {
     /// # Errors
     /// If no leader confirms the read in time.
     pub async fn linearizable(&self) -> Result<Arc<State>, ReadError> {
+        if self.inner.reads.available_permits() == 0 {
+            self.metrics().limit_hit(Limit::Reads);
+        }
         let _turn = self.inner.reads.acquire().await;
         let start = Instant::now();
         self.inner.consensus.read_index().await?;

@@ -1,14 +1,16 @@
 //! Counters of the cluster handle.
 
+use hydrascale_net::cpu_share::CPU_PAUSES;
 use hydrascale_net::metrics::{CounterBy, family_with};
-use hydrascale_state::is_storage_full;
+use hydrascale_net::resolver::DELAYED_LOOKUPS;
+use hydrascale_state::{is_storage_full, is_tailnet_names_full};
 use prometheus_client::encoding::EncodeLabelValue;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 
 use super::error::ProposeError;
 
-/// Limits on proposals, as label values.
+/// Limits on proposals and on other work of a tailnet, as label values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
 pub enum Limit {
     /// `QUEUE_DEPTH`
@@ -39,13 +41,24 @@ pub enum Limit {
     PendingPaths,
     /// `MESSAGES_KEPT` of path reports for another replica
     PathMessages,
+    /// `RESERVED_NAMES_MAX` of deleted tailnets
+    ReservedNames,
+    /// `READS_MAX` or `FIRST_READS_MAX`; the read is only delayed
+    Reads,
+    /// `LOOKUPS_MAX` of an HTTP client; the lookup is only delayed
+    Lookups,
+    /// The share of a tailnet in the processors; one of its threads pauses
+    CpuShare,
 }
 
 hydrascale_net::metrics! {
     /// Counters of proposals.
     pub struct ClusterMetrics {
-        limits: CounterBy<Limit> = "proposal_bound_hits", "Proposals refused because a limit was reached",
-            CounterBy::new("bound").with(Limit::Queue);
+        limits: CounterBy<Limit> = "proposal_bound_hits", "Proposals and other work that a limit refused or delayed",
+            CounterBy::new("bound")
+                .with(Limit::Queue)
+                .with_static(Limit::Lookups, &DELAYED_LOOKUPS)
+                .with_static(Limit::CpuShare, &CPU_PAUSES);
         soft_retries: Counter = "soft_state_retries",
             "Node reports and ends of map streams that had to be proposed again";
         commands: Family<[(&'static str, &'static str); 2], Counter> = "commands",
@@ -65,8 +78,13 @@ impl ClusterMetrics {
     /// Counts a command that was sent to the log.
     pub(super) fn command_ended(&self, command: &'static str, error: Option<&ProposeError>) {
         self.commands.get_or_create(&[("command", command), ("result", result_label(error))]).inc();
-        if matches!(error, Some(ProposeError::Refused(refusal)) if is_storage_full(refusal)) {
+        let Some(ProposeError::Refused(refusal)) = error else {
+            return;
+        };
+        if is_storage_full(refusal) {
             self.limit_hit(Limit::StoredBytes);
+        } else if is_tailnet_names_full(refusal) {
+            self.limit_hit(Limit::ReservedNames);
         }
     }
 

@@ -30,6 +30,8 @@ pub enum Limit {
     BodyTime,
     /// `LARGE_BODIES_MAX`
     LargeBodies,
+    /// `TAILNET_LARGE_BODIES_MAX`
+    TailnetLargeBodies,
     /// `BODIES_PER_SESSION_MAX`
     BodiesPerSession,
     /// `REQUESTS_PER_SESSION_MAX`

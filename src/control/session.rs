@@ -414,6 +414,9 @@ impl Session {
         let home = tailnet_with_access(&self.first, self.peer.machine_key);
         let lease = self.first.open_tailnet(home.filter(|id| *id != TailnetId::FIRST)?).await?;
         let turns = (*lease).as_ref().large_body_turns();
+        if turns.available_permits() == 0 {
+            self.control.metrics().limit_hit(Limit::TailnetLargeBodies);
+        }
         turns.acquire_owned().await.ok()
     }
 

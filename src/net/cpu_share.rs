@@ -12,6 +12,7 @@ mod tests;
 
 use std::cell::RefCell;
 use std::future::pending;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::thread::{self, available_parallelism};
 use std::time::{Duration, Instant};
@@ -32,6 +33,9 @@ use crate::tasks::joined;
 /// Lowest limit on the blocking threads of a tailnet's tasks: one each for its policy, its deltas, its
 /// full maps and a job. Its requests have the same number again.
 const BLOCKING_THREADS_MIN: usize = 4;
+
+/// Number of times that a tailnet beyond its share has paused for others, in this process.
+pub static CPU_PAUSES: AtomicU64 = AtomicU64::new(0);
 
 static PROCESSORS: LazyLock<usize> =
     LazyLock::new(|| available_parallelism().map_or(1, usize::from));
@@ -150,7 +154,10 @@ fn run_fairly<T>(account: &Account, weight: u32, work: impl FnOnce() -> T) -> T 
     let before = thread_time();
     let result = account.measure(work);
     match CONTENTION.pause_after(thread_time().saturating_sub(before) * weight, Instant::now()) {
-        Some(pause) => thread::sleep(pause),
+        Some(pause) => {
+            CPU_PAUSES.fetch_add(1, Ordering::Relaxed);
+            thread::sleep(pause);
+        }
         None => thread::yield_now(),
     }
     result

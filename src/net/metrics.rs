@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::hash::Hash;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use prometheus_client::encoding::{EncodeLabelValue, EncodeMetric, MetricEncoder};
 use prometheus_client::metrics::MetricType;
@@ -75,19 +76,26 @@ pub fn family_with<L: Clone + Eq + Hash>(labels: &L) -> Family<L, Counter> {
 pub struct CounterBy<V> {
     label: &'static str,
     series: Family<[(&'static str, V); 1], Counter>,
+    statics: Vec<(V, &'static AtomicU64)>,
 }
 
 impl<V: Clone + Eq + Hash> CounterBy<V> {
     /// Creates a counter without series. It is not exported until it has one.
     pub fn new(label: &'static str) -> Self {
         let series = Family::default();
-        Self { label, series }
+        Self { label, series, statics: Vec::new() }
     }
 
     /// Adds a series with the count 0.
     pub fn with(self, value: V) -> Self {
         self.get(value);
         self
+    }
+
+    /// Adds a series that exports a counter of the whole process.
+    pub fn with_static(mut self, value: V, count: &'static AtomicU64) -> Self {
+        self.statics.push((value.clone(), count));
+        self.with(value)
     }
 
     /// Adds 1 to a series.
@@ -103,6 +111,10 @@ impl<V: Clone + Eq + Hash> CounterBy<V> {
 
 impl<V: Clone + Eq + Hash + EncodeLabelValue> EncodeMetric for CounterBy<V> {
     fn encode(&self, encoder: MetricEncoder<'_>) -> fmt::Result {
+        for (value, count) in &self.statics {
+            let series = self.series.get_or_create(&[(self.label, value.clone())]);
+            series.inner().fetch_max(count.load(Ordering::Relaxed), Ordering::Relaxed);
+        }
         self.series.encode(encoder)
     }
 
@@ -112,5 +124,24 @@ impl<V: Clone + Eq + Hash + EncodeLabelValue> EncodeMetric for CounterBy<V> {
 
     fn is_empty(&self) -> bool {
         EncodeMetric::is_empty(&self.series)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use prometheus_client::encoding::text::encode;
+    use prometheus_client::registry::Registry;
+
+    use super::*;
+
+    #[test]
+    fn a_static_counter_is_exported_with_its_current_value() {
+        static WAITS: AtomicU64 = AtomicU64::new(0);
+        let mut registry = Registry::default();
+        registry.register("hits", "Hits", CounterBy::new("bound").with_static("Waits", &WAITS));
+        WAITS.store(3, Ordering::Relaxed);
+        let mut text = String::new();
+        encode(&mut text, &registry).unwrap();
+        assert!(text.contains(r#"hits_total{bound="Waits"} 3"#), "{text}");
     }
 }

@@ -5,6 +5,7 @@
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
@@ -15,6 +16,9 @@ use crate::pool::Pool;
 /// Maximum number of running lookups of a resolver: enough that a few silent names delay no others.
 /// Further ones wait until their requests time out.
 const LOOKUPS_MAX: usize = 8;
+
+/// Number of lookups of this process that had to wait for a thread.
+pub static DELAYED_LOOKUPS: AtomicU64 = AtomicU64::new(0);
 
 static THREADS: LazyLock<Pool> = LazyLock::new(|| Pool::new("lookup"));
 
@@ -41,6 +45,9 @@ impl Resolver {
         &self,
         lookup: impl FnOnce() -> T + Send + 'static,
     ) -> io::Result<T> {
+        if self.0.available_permits() == 0 {
+            DELAYED_LOOKUPS.fetch_add(1, Ordering::Relaxed);
+        }
         let permit = Arc::clone(&self.0).acquire_owned().await;
         let running = THREADS.spawn(move || {
             // The lookup counts until it returns, even if its caller has given up.
@@ -85,6 +92,7 @@ mod tests {
             let found = Resolver::default().lookup("localhost".parse().unwrap()).await.unwrap();
             assert!(found[0].ip().is_loopback());
             assert_eq!(answers.iter().filter(|answer| answer.send(()).is_ok()).count(), 8);
+            assert!(DELAYED_LOOKUPS.load(Ordering::Relaxed) >= 504);
         });
     }
 }

@@ -104,6 +104,7 @@ pub use self::tables::query::MAX_PENDING_LOGINS;
 pub use self::tables::{State, table_name};
 pub use self::tailnet::Tailnet;
 pub use self::tailnet::additional::apply::tailnet_not_found;
+pub use self::tailnet::additional::reserved_names::is_tailnet_names_full;
 pub use self::tailnet::additional::{
     AdditionalTailnets, FIRST_TAILNET_NAME, is_in_domain, removal_time,
 };

@@ -1,7 +1,7 @@
 //! List of the additional tailnets, which only the first tailnet has.
 
 pub(crate) mod apply;
-mod reserved_names;
+pub(crate) mod reserved_names;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -17,6 +17,11 @@ use crate::{State, reason};
 /// deletion always succeeds and never evicts a name.
 const RESERVED_NAMES_MAX: usize = 100_000;
 
+/// Returns true if a command was refused because too many names are reserved.
+pub fn is_tailnet_names_full(refusal: &Refusal) -> bool {
+    refusal.reason == "tailnet_names_too_many"
+}
+
 impl State {
     /// Returns the reserved names of removed tailnets, in alphabetical order.
     pub fn reserved_tailnet_names(&self) -> impl Iterator<Item = &Arc<ReservedTailnetNameRow>> {
