@@ -25,6 +25,8 @@ pub enum Bound {
     SharedPages,
     /// `DELTAS_KEPT`
     Deltas,
+    /// `audience_steps` of a delta, which then wakes more streams than necessary
+    AudienceSteps,
 }
 
 /// Reason for the end of a stream.

@@ -108,6 +108,9 @@ impl Subscribers {
 
     /// Sends an item to its audience.
     pub(super) fn send(&self, item: &Item) {
+        if matches!(item, Item::Delta(delta) if delta.is_over_budget) {
+            self.metrics.bound_hit(Bound::AudienceSteps);
+        }
         let audience = match item {
             Item::Delta(delta) | Item::Joining(delta, _) => delta.audience(),
             Item::Reset(..) => &Audience::Everyone,

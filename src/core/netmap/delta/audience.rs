@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use hydrascale_policy::Difference;
 use hydrascale_state::{NodeChange, State};
-use hydrascale_types::{NodeId, UserId};
+use hydrascale_types::{Meter, NodeId, UserId};
 
 use super::candidates::Candidates;
 use super::{Delta, changes_dns_settings};
@@ -16,6 +16,9 @@ use super::{Delta, changes_dns_settings};
 const LISTED_MIN: usize = 32;
 /// Beyond that number, the audience is everyone if at most one node in so many is no viewer.
 const NODES_PER_OTHER: usize = 8;
+/// Maximum number of steps for one delta, which waits for them. A step is about one test of a rule. The
+/// remaining viewers are woken, and compare their results themselves.
+const STEPS_MAX: u64 = 20_000_000;
 
 /// Viewers that may need a message, or other warnings, after a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +30,11 @@ pub enum Audience {
 }
 
 impl Audience {
+    /// Returns a meter with the budget for computing one audience.
+    pub const fn budget() -> Meter {
+        Meter::new("audience_steps", STEPS_MAX)
+    }
+
     /// Returns true if the viewer may need a message.
     pub fn contains(&self, viewer: NodeId) -> bool {
         match self {
@@ -39,6 +47,11 @@ impl Audience {
 impl Delta {
     /// Computes the audience. The netmap of every other viewer is equal in both inputs.
     pub fn audience(&self) -> Audience {
+        self.audience_within(&Audience::budget())
+    }
+
+    /// Like [`Self::audience`]. If `meter` is exceeded, the result has more viewers than necessary.
+    pub fn audience_within(&self, meter: &Meter) -> Audience {
         if self.is_in_all_maps() {
             return Audience::Everyone;
         }
@@ -58,7 +71,7 @@ impl Delta {
         // The parts are sorted already, which the stable sort uses.
         nodes.sort();
         nodes.dedup();
-        let Some(by_policy) = self.audience_of_policy(&nodes) else {
+        let Some(by_policy) = self.audience_of_policy(&nodes, meter) else {
             return Audience::Everyone;
         };
         nodes.extend(by_policy);
@@ -84,7 +97,7 @@ impl Delta {
 
     /// Returns the viewers, beside the sorted `known` ones, for which a result of the policy may differ;
     /// `None` for all nodes.
-    fn audience_of_policy(&self, known: &[NodeId]) -> Option<Vec<NodeId>> {
+    fn audience_of_policy(&self, known: &[NodeId], meter: &Meter) -> Option<Vec<NodeId>> {
         let Some(difference) = &self.difference else {
             return Some(Vec::new());
         };
@@ -98,7 +111,7 @@ impl Delta {
             viewers.dedup();
         }
         viewers.retain(|id| known.binary_search(id).is_err());
-        Some(Candidates::new(self, difference).select(viewers, known.len()))
+        Some(Candidates::new(self, difference, meter).select(viewers, known.len()))
     }
 
     /// Returns the app connectors that other viewers may get as resolvers.

@@ -21,9 +21,6 @@ const UNCOMPARED_MAX: usize = 8;
 const CERTAIN_PER_UNCOMPARED: usize = 4;
 /// At most one in so many nodes stays uncompared: the results of a small tailnet are cheap to compare.
 const NODES_PER_UNCOMPARED: usize = 64;
-/// Maximum number of steps for one delta, which waits for them. A step is about one test of a rule. The
-/// remaining viewers are woken, and compare their results themselves.
-const STEPS_MAX: u64 = 20_000_000;
 /// Steps that it takes to write and compare one entry of a result.
 const ENTRY_STEPS: usize = 8;
 
@@ -38,12 +35,16 @@ const BYTES_PER_STEP: usize = 128;
 pub(super) struct Candidates<'a> {
     delta: &'a Delta,
     difference: &'a Difference,
-    meter: Meter,
+    meter: &'a Meter,
 }
 
 impl<'a> Candidates<'a> {
-    pub(super) const fn new(delta: &'a Delta, difference: &'a Difference) -> Self {
-        Self { delta, difference, meter: Meter::new("audience_steps", STEPS_MAX) }
+    pub(super) const fn new(
+        delta: &'a Delta,
+        difference: &'a Difference,
+        meter: &'a Meter,
+    ) -> Self {
+        Self { delta, difference, meter }
     }
 
     /// Returns the viewers whose results differ, and a few others. `certain` is the number of further
@@ -77,7 +78,7 @@ impl<'a> Candidates<'a> {
     fn cohorts(&self, viewers: &[NodeId]) -> Option<Vec<Vec<NodeId>>> {
         let (before, after) = (&self.delta.before, &self.delta.after);
         let by_rules =
-            self.difference.cohorts([&*before.engine, &*after.engine], viewers, &self.meter)?;
+            self.difference.cohorts([&*before.engine, &*after.engine], viewers, self.meter)?;
         let mut divided: BTreeMap<_, Vec<NodeId>> = BTreeMap::new();
         for (number, cohort) in by_rules.into_iter().enumerate() {
             for id in cohort {
