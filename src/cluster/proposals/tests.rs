@@ -1,9 +1,12 @@
+use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use hydrascale_proto::state::v1::outcome;
 use hydrascale_raft::{Outage, Status};
 use hydrascale_state::testing::op;
 use hydrascale_types::ReplicaId;
 use parking_lot::Mutex;
+use prost::Message;
 
 use super::super::{Cluster, Machine, ReadError};
 use super::*;
