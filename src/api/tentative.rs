@@ -35,7 +35,10 @@ pub(super) const fn only_proposes(route: &Route) -> bool {
 /// Starts a tentative attempt; `None` if a request to this route must read first.
 pub(super) fn start(api: &ApiState, route: &Route) -> Option<Arc<Attempt>> {
     let attempt = only_proposes(route).then(|| Attempt::tentative(&api.cluster))??;
-    (!route.is_expensive || !attempt.is_larger_than(SMALL_TAILNET_ROWS_MAX)).then_some(attempt)
+    // An additional tailnet would wait for a second turn, and pay twice for the log.
+    let is_retry_cheap =
+        || api.cluster.is_first() && !attempt.is_larger_than(SMALL_TAILNET_ROWS_MAX);
+    (!route.is_expensive || is_retry_cheap()).then_some(attempt)
 }
 
 /// Handles a write whose caller the local state accepts, and again if that state was outdated.

@@ -5,11 +5,26 @@ use axum::body::Body;
 use axum::http::Request;
 use futures::future::join_all;
 use hydrascale_proto::state::v1::ExpireApiKey;
+use hydrascale_state::testing::{auth_key, op};
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
 use crate::Access;
 use crate::testing::TestTailnet;
+
+#[tokio::test]
+async fn a_join_does_not_make_an_additional_tailnet_replicate_its_policy_twice() {
+    let leader = upgraded().await;
+    let acme = leader.cluster.create_tailnet("acme").await;
+    let user = acme.ok(op::create_user("ann")).await.id;
+    acme.ok(auth_key("ann", user)).await;
+    let mut replica = leader.lagging().await;
+    replica.cluster = replica.cluster.open(acme.state().id()).unwrap();
+    acme.ok(op::register(1, "ann")).await;
+    let before = acme.applied_index();
+    replica.ok("PUT", "/policy", json!({"policy": "{}"})).await;
+    assert_eq!(acme.applied_index() - before, 1);
+}
 
 #[tokio::test]
 async fn a_key_works_and_stops_working_at_once_before_and_after_the_upgrade() {
