@@ -130,7 +130,8 @@ fn failed(status: &Status, down_after: Duration) -> impl Iterator<Item = (Replic
 #[cfg(test)]
 mod tests {
     use futures::future::join_all;
-    use hydrascale_state::testing::{auth_key, large_router};
+    use hydrascale_state::Queue;
+    use hydrascale_state::testing::{auth_key, large_router, login};
 
     use super::*;
     use crate::metrics::Limit;
@@ -198,6 +199,49 @@ mod tests {
         cluster.transfer_leadership(Some(ReplicaId(1))).await.unwrap();
         sleep(DOWN_AFTER).await;
         assert!(cluster.state().nodes().all(|node| node.owner_suspended && !node.is_pending));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn ticks_skip_only_the_tailnet_that_has_used_its_share_until_it_has_paid() {
+        let (first, control) = Tailnet::builder().start().await;
+        let tailnets = [first.create_tailnet("evil").await, first.create_tailnet("acme").await];
+        let auth_id = |device: u8| format!("hskey-authreq-{device:024x}");
+        tailnets[0].ok(login(&auth_id(1), 1, 2)).await;
+        tailnets[1].ok(login(&auth_id(3), 3, 4)).await;
+        control.advance(Duration::from_hours(1));
+        tailnets[0].inner.view.log_share.ticks.charge(Duration::from_millis(300));
+
+        assert!(tick_round(&first).await);
+        assert!(tailnets[0].state().pending_login(&auth_id(1)).is_some());
+        assert!(tailnets[1].state().pending_login(&auth_id(3)).is_none());
+        sleep(Duration::from_secs(2)).await;
+        tick_round(&first).await;
+        assert!(tailnets[0].state().pending_login(&auth_id(1)).is_none());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_rest_of_a_full_entry_waits_for_the_share_of_its_tailnet() {
+        let (first, _control) = Tailnet::builder().start().await;
+        first.finalize_upgrade().await.unwrap();
+        let acme = first.create_tailnet("acme").await;
+        add_routers(&acme, 1..31).await;
+        let state = acme.state();
+        let rename = |id: u64| acme.ok(op::rename_node(id, &format!("gateway{id}")));
+        let renames = join_all(state.nodes().map(|node| rename(node.id.0)));
+        let account = acme.inner.view.log_share.account(Queue::Admin);
+        account.charge(Duration::from_millis(300));
+        // The first entry is sent after 2 s, and finds this new debt when it returns.
+        let charge_again = async {
+            sleep(Duration::from_secs(1)).await;
+            account.charge(Duration::from_millis(200));
+            sleep(Duration::from_secs(2)).await;
+            acme.applied_index()
+        };
+        let before = acme.applied_index();
+        let start = Instant::now();
+        let (_, after_three_seconds) = tokio::join!(renames, charge_again);
+        assert_eq!(after_three_seconds - before, 1);
+        assert_eq!(start.elapsed().as_secs(), 4);
     }
 
     #[test]
