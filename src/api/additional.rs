@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use axum::http::Extensions;
 use futures::future::BoxFuture;
-use hydrascale_api_types::Route;
+use hydrascale_api_types::{Method, Route};
 use hydrascale_cluster::{AuditEvent, ProposeError};
 use hydrascale_net::client_address::ClientAddress;
 use hydrascale_proto::state::v1 as pb;
@@ -26,6 +26,9 @@ const PAUSE_FACTOR: u32 = 4;
 const PAUSE_MAX: Duration = Duration::from_secs(3);
 /// Time in which the same read of an operator is recorded once. The console reads every second.
 const VISIT_DURATION: Duration = Duration::from_mins(10);
+/// Last words of the actions that take access away with another method than `DELETE`.
+const REVOKING_VERBS: [&str; 6] =
+    ["end", "expire", "offboard", "revoke_stolen", "set_approval", "suspend"];
 
 /// Name of a caller whom the first tailnet has authenticated. Only [`super::front`] adds it to a request.
 #[derive(Clone)]
@@ -82,6 +85,15 @@ impl ApiState {
     /// different tailnets can have the same name.
     pub(super) fn limited_as(&self, caller: &str) -> String {
         format!("{caller} of tailnet {}", self.cluster.state().id())
+    }
+
+    /// Like [`Self::limited_as`], but revocations count separately, so that a key whose other
+    /// requests are at their limit can still revoke.
+    pub(super) fn limited_at(&self, route: &Route, caller: &str) -> String {
+        let name = self.limited_as(caller);
+        let verb = route.action.rsplit('.').next().unwrap_or_default();
+        let revokes = matches!(route.method, Method::Delete) || REVOKING_VERBS.contains(&verb);
+        if revokes { format!("{name}, revoking") } else { name }
     }
 
     /// Refuses a route that this tailnet does not have.

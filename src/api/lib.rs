@@ -202,7 +202,8 @@ async fn serve(
         let _turn = api.wait_for_turn(route).await;
         recheck::run(api, &caller, request, handle).await
     });
-    let response = api.limits.run(&api.limited_as(&caller.name), route.is_expensive, run).await;
+    let response =
+        api.limits.run(&api.limited_at(route, &caller.name), route.is_expensive, run).await;
     match &api.response_budget {
         Some(budget) => api.limits.charge(budget, is_read, response),
         None => response,

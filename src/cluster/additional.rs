@@ -181,11 +181,11 @@ impl Consensus for TailnetLog {
 mod tests {
     use hydrascale_proto::state::v1::{Quota, QuotaValue};
     use hydrascale_state::Queue;
-    use tokio::time::Instant;
+    use tokio::time::{Instant, sleep};
 
     use super::*;
     use crate::testing::{Start as _, Tailnet, op};
-    use crate::{AppliedChange, LocalControl, raw_noise_key};
+    use crate::{AppliedChange, AuditEvent, LocalControl, raw_noise_key};
 
     async fn with_acme() -> (Cluster, Cluster, LocalControl) {
         let (first, control) = Tailnet::builder().user("ann").start().await;
@@ -260,5 +260,40 @@ mod tests {
             tailnet.ok(op::create_user("bob")).await;
             assert_eq!(start.elapsed().as_secs(), seconds);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_flood_of_a_stolen_key_is_paced_and_does_not_hold_up_a_revocation() {
+        let (_first, acme, _control) = with_acme().await;
+        let user = acme.ok(op::create_user("bob")).await.id;
+        let by = |actor: &str| AuditEvent {
+            actor: actor.to_owned(),
+            source: None,
+            action: "test".to_owned(),
+            target: String::new(),
+        };
+        acme.inner.view.log_share.account(Queue::Admin).charge(Duration::from_secs(1));
+        let start = Instant::now();
+        let flood = (0..1250).flat_map(|_| [op::tick(), op::delete_node(99)]);
+        let flooding = join_all(flood.map(|op| acme.propose_audited(op, by("thief"))));
+        let revoking = async {
+            sleep(Duration::from_millis(1)).await;
+            acme.propose_audited(op::suspend(user, true), by("owner")).await.unwrap();
+            start.elapsed()
+        };
+        let (_, revoked_after) = tokio::join!(flooding, revoking);
+        assert!(revoked_after < Duration::from_millis(50), "{revoked_after:?}");
+        // 200 deletions at once, and then 100 per second.
+        assert_eq!(start.elapsed().as_secs(), 10);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn expensive_revocations_delay_the_next_one() {
+        let (_first, acme, _control) = with_acme().await;
+        let user = acme.ok(op::create_user("bob")).await.id;
+        acme.inner.view.log_share.account(Queue::Revocation).charge(Duration::from_millis(300));
+        let start = Instant::now();
+        acme.ok(op::suspend(user, true)).await;
+        assert_eq!(start.elapsed().as_secs(), 2);
     }
 }

@@ -25,7 +25,7 @@ impl Cluster {
         op: Op,
         event: AuditEvent,
     ) -> Result<pb::Done, ProposeError> {
-        let op = self.admit(op).await?;
+        let op = self.admit(op, &event.actor).await?;
         self.inner.proposals.propose(event.attach(op, self.replica_id(), None, None)).await
     }
 

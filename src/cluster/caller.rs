@@ -48,7 +48,7 @@ impl Cluster {
             let audited = event.attach(op, self.replica_id(), Some(caller), precondition.clone());
             self.inner.proposals.propose(audited)
         };
-        let op = self.admit(op).await?;
+        let op = self.admit(op, &event.actor).await?;
         let mut attempts = 0;
         loop {
             let state = self.state();

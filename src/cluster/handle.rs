@@ -275,17 +275,18 @@ impl Cluster {
     /// If the future is dropped, a queued command is discarded; a command already sent to the log
     /// continues.
     pub async fn propose(&self, op: Op) -> Result<pb::Done, ProposeError> {
-        let op = self.admit(op).await?;
+        let op = self.admit(op, "").await?;
         self.inner.proposals.propose(op).await
     }
 
     /// Returns the operation once it may be queued: this replica serves, and the quota has room.
-    pub(super) async fn admit(&self, op: Op) -> Result<Op, ProposeError> {
+    /// `actor` is empty for the system.
+    pub(super) async fn admit(&self, op: Op, actor: &str) -> Result<Op, ProposeError> {
         if let Some(reason) = self.inner.consensus.refusal() {
             return Err(ProposeError::Unavailable { reason });
         }
         if self.inner.additional.is_none() {
-            self.inner.change_rate.admit(&op, &self.state(), self.metrics()).await?;
+            self.inner.change_rate.admit(&op, actor, &self.inner.view, self.metrics()).await?;
         }
         Ok(op)
     }

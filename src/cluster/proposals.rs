@@ -21,7 +21,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tracing::{Instrument, Span};
 
-use self::entry::send;
+use self::entry::{inner_op, send};
 use self::log_share::LogShare;
 use super::consensus::Consensus;
 use super::error::ProposeError;
@@ -64,6 +64,8 @@ const REGISTRATION_GATHER_MAX: Duration = Duration::from_millis(50);
 const ROUND_WAIT_MAX: Duration = Duration::from_millis(20);
 /// Interval at which they are counted meanwhile.
 const ROUND_CHECK_INTERVAL: Duration = Duration::from_millis(1);
+/// Maximum size of an operation in the queue of revocations, so that padded ones cannot fill it.
+const REVOCATION_BYTES_MAX: usize = 1024;
 
 struct QueuedProposal {
     op: Op,
@@ -81,6 +83,7 @@ struct QueuedProposal {
 #[derive(Clone)]
 pub(super) struct Proposals {
     administration: mpsc::Sender<QueuedProposal>,
+    revocations: mpsc::Sender<QueuedProposal>,
     registrations: mpsc::Sender<QueuedProposal>,
     reports: mpsc::Sender<QueuedProposal>,
     metrics: ClusterMetrics,
@@ -102,6 +105,7 @@ impl Proposals {
         };
         Self {
             administration: spawn(Queue::Admin),
+            revocations: spawn(Queue::Revocation),
             registrations: spawn(Queue::Registration),
             reports: spawn(Queue::Report),
             metrics,
@@ -118,8 +122,9 @@ impl Proposals {
 
     pub(super) async fn propose(&self, op: Op) -> Result<pb::Done, ProposeError> {
         let bytes = self.check_size(&op)?;
-        let queue = match Queue::of(&op) {
+        let queue = match queue_of(&op) {
             Queue::Admin => &self.administration,
+            Queue::Revocation => &self.revocations,
             Queue::Registration => &self.registrations,
             Queue::Report => &self.reports,
         };
@@ -158,6 +163,13 @@ impl Proposals {
         };
         ProposeError::Unavailable { reason }
     }
+}
+
+fn queue_of(op: &Op) -> Queue {
+    let queue = Queue::of(op);
+    let is_oversized =
+        queue == Queue::Revocation && inner_op(op).encoded_len() > REVOCATION_BYTES_MAX;
+    if is_oversized { Queue::Admin } else { queue }
 }
 
 const STOPPING: &str = "this replica is shutting down";
@@ -263,7 +275,8 @@ impl Batcher {
     /// from `queued_at` expires meanwhile.
     async fn wait_for_share(&self, share: &LogShare, queued_at: Instant) -> bool {
         let debt = share.account(self.kind).debt();
-        if debt.is_zero() {
+        // Revocations have waited before they were queued, where callers take turns.
+        if debt.is_zero() || self.kind == Queue::Revocation {
             return true;
         }
         self.metrics.limit_hit(Limit::LogShare);
@@ -274,7 +287,7 @@ impl Batcher {
     }
 
     fn is_pipelined(&self, first: &QueuedProposal) -> bool {
-        self.kind == Queue::Admin
+        matches!(self.kind, Queue::Admin | Queue::Revocation)
             && first.bytes <= PIPELINED_BYTES_MAX
             && DISTANT_COMMITS.contains(&self.commit_time)
     }
@@ -291,7 +304,9 @@ impl Batcher {
     /// entry costs every replica messages and a sync, whatever its size.
     async fn gather(&mut self, queued_at: Instant, in_flight: &mut JoinSet<Commit>) {
         match self.kind {
-            Queue::Admin => self.await_commits(queued_at + GATHER_MAX, in_flight).await,
+            Queue::Admin | Queue::Revocation => {
+                self.await_commits(queued_at + GATHER_MAX, in_flight).await
+            }
             Queue::Registration => {
                 self.await_commits(queued_at + REGISTRATION_GATHER_MAX, in_flight).await;
                 while self.queued() < self.round.min(BATCH_OPS_MAX)

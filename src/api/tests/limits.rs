@@ -70,3 +70,26 @@ async fn guesses_are_limited_and_do_not_lock_out_the_guessed_key() {
     }
     assert!(statuses[0] == 401 && statuses.contains(&429));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_key_with_too_many_unfinished_requests_can_still_revoke_itself() {
+    let tailnet = TestTailnet::new().await;
+    let key = tailnet.api_key(1, None).await;
+    let router = tailnet.router(Access::ApiKey);
+    let send = async |method: &str, path: &str, body: &'static str| {
+        let request = Request::builder()
+            .method(method)
+            .uri(format!("/api/v1{path}"))
+            .header("authorization", format!("Bearer {key}"))
+            .body(Body::from(body))
+            .unwrap();
+        router.clone().oneshot(request).await.unwrap()
+    };
+    let mut unread = Vec::new();
+    for _ in 0..REQUESTS_MAX {
+        unread.push(send("GET", "/user", "").await);
+    }
+    assert_eq!(send("GET", "/user", "").await.status(), 429);
+    assert_eq!(send("POST", "/apikey/expire", r#"{"id":"1"}"#).await.status(), 200);
+    assert_eq!(send("GET", "/user", "").await.status(), 401);
+}

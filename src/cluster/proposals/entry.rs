@@ -64,7 +64,7 @@ async fn commit(
 }
 
 /// Returns the operation inside an audited one, and any other operation itself.
-fn inner_op(op: &Op) -> &Op {
+pub(super) fn inner_op(op: &Op) -> &Op {
     let Op::Audited(audited) = op else {
         return op;
     };

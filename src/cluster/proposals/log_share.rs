@@ -17,6 +17,7 @@ const NANOS_PER_BYTE: u64 = 20;
 #[derive(Default)]
 pub(crate) struct LogShare {
     administration: Account,
+    revocations: Account,
     registrations: Account,
     reports: Account,
     /// The leader's ticks, which continue large jobs.
@@ -41,13 +42,20 @@ impl LogShare {
 
     /// Returns the fraction of the recent time that the tailnet's entries have taken.
     pub(crate) fn load(&self) -> f64 {
-        let accounts = [&self.administration, &self.registrations, &self.reports, &self.ticks];
+        let accounts = [
+            &self.administration,
+            &self.revocations,
+            &self.registrations,
+            &self.reports,
+            &self.ticks,
+        ];
         accounts.into_iter().map(Account::load).sum()
     }
 
     pub(crate) const fn account(&self, queue: Queue) -> &Account {
         match queue {
             Queue::Admin => &self.administration,
+            Queue::Revocation => &self.revocations,
             Queue::Registration => &self.registrations,
             Queue::Report => &self.reports,
         }
@@ -57,7 +65,7 @@ impl LogShare {
 fn queue_of(command: &Command) -> Queue {
     match &command.op {
         Some(Op::Batch(batch)) => batch.commands.first().map_or(Queue::Admin, queue_of),
-        Some(op) => Queue::of(op),
+        Some(op) => super::queue_of(op),
         None => Queue::Admin,
     }
 }

@@ -8,7 +8,7 @@ use hydrascale_machine::{FEATURE_LEVELS, LEVEL_0_2};
 use hydrascale_proto::state::v1::{self, command::Op};
 
 pub use self::columns::Queue;
-use self::columns::Queue::{Admin, Registration, Report};
+use self::columns::Queue::{Admin, Registration, Report, Revocation};
 use self::columns::Right::{Needs, NoScope, OwnNodesOr, Unlimited, Write};
 pub(crate) use self::columns::{Phase, Place, Right, SavepointUse};
 use self::columns::{cell, commands};
@@ -74,13 +74,13 @@ commands! {
     // Users
     CreateUser       => create_user,        MIN, Tailnet, Ready, Write(Users), Admin, Own;
     RenameUser       => rename_user,        MIN, Tailnet, Ready, Write(Users), Admin, Own;
-    DestroyUser      => destroy_user,       MIN, Tailnet, Ready, Write(Users), Admin, Own;
+    DestroyUser      => destroy_user,       MIN, Tailnet, Ready, Write(Users), Revocation, Own;
     SetUserRole      => set_user_role,      MIN, Tailnet, Ready, Write(Users), Admin, Own;
-    SetUserSuspended => set_user_suspended, MIN, Tailnet, Ready, Write(Users), Admin, Own;
+    SetUserSuspended => set_user_suspended, MIN, Tailnet, Ready, Write(Users), by(suspension_queue), Own;
     DecideGrace      => decide_grace,       MIN, Tailnet, Ready, Write(Users), Admin, Own;
 
     // Off-boarding and links. A linked account's provider can give the user any role.
-    OffboardUser => offboard_user, MIN, Tailnet, Ready, Needs(Rights::OFFBOARDING), Admin, Own;
+    OffboardUser => offboard_user, MIN, Tailnet, Ready, Needs(Rights::OFFBOARDING), Revocation, Own;
     LinkUsers    => link_users,    MIN, Tailnet, Ready, Needs(Rights::ALL),         Admin, Own;
 
     // Single sign-on and SCIM
@@ -89,31 +89,31 @@ commands! {
     SyncUser           => sync_user,            MIN, Tailnet, Ready, Unlimited, Admin, Own;
     RefreshUser        => refresh_user,         MIN, Tailnet, Ready, Unlimited, Admin, Own;
     RecordRefreshRound => record_refresh_round, MIN, Tailnet, Ready, Unlimited, Admin, Own;
-    PutScimUser        => put_scim_user,        MIN, Tailnet, Ready, Unlimited, Admin, Own;
+    PutScimUser        => put_scim_user,        MIN, Tailnet, Ready, Unlimited, by(scim_user_queue), Own;
     PutScimGroup       => put_scim_group,       MIN, Tailnet, Ready, Unlimited, Admin, Own;
-    DeleteScimGroup    => delete_scim_group,    MIN, Tailnet, Ready, Unlimited, Admin, Own;
+    DeleteScimGroup    => delete_scim_group,    MIN, Tailnet, Ready, Unlimited, Revocation, Own;
 
     // Access requests. The group's declaration says who may request and who may decide.
     PutRequestableGroup    => put_requestable_group,    MIN, Tailnet, Ready, Write(Policy), Admin, Own;
-    DeleteRequestableGroup => delete_requestable_group, MIN, Tailnet, Ready, Write(Policy), Admin, Own;
+    DeleteRequestableGroup => delete_requestable_group, MIN, Tailnet, Ready, Write(Policy), Revocation, Own;
     RequestAccess          => request_access,           MIN, Tailnet, Ready, NoScope,       Admin, Own;
-    DecideAccess           => decide_access,            MIN, Tailnet, Ready, NoScope,       Admin, Own;
+    DecideAccess           => decide_access,            MIN, Tailnet, Ready, NoScope,       by(access_queue), Own;
     GrantAccess            => grant_access,             MIN, Tailnet, Ready, Write(Policy), Admin, Own;
 
     // Credentials. The caller needs the scope of each credential that the command touches.
     CreatePreAuthKey   => create_pre_auth_key,  MIN, Tailnet, Ready, NoScope, Admin, Own;
-    ExpirePreAuthKey   => expire_pre_auth_key,  MIN, Tailnet, Ready, NoScope, Admin, Own;
-    DeletePreAuthKey   => delete_pre_auth_key,  MIN, Tailnet, Ready, NoScope, Admin, Own;
+    ExpirePreAuthKey   => expire_pre_auth_key,  MIN, Tailnet, Ready, NoScope, Revocation, Own;
+    DeletePreAuthKey   => delete_pre_auth_key,  MIN, Tailnet, Ready, NoScope, Revocation, Own;
     CreateApiKey       => create_api_key,       MIN, Tailnet, Ready, NoScope, Admin, Own;
-    ExpireApiKey       => expire_api_key,       MIN, Tailnet, Ready, NoScope, Admin, Own;
-    DeleteApiKey       => delete_api_key,       MIN, Tailnet, Ready, NoScope, Admin, Own;
+    ExpireApiKey       => expire_api_key,       MIN, Tailnet, Ready, NoScope, Revocation, Own;
+    DeleteApiKey       => delete_api_key,       MIN, Tailnet, Ready, NoScope, Revocation, Own;
     CreateOauthClient  => create_oauth_client,  MIN, Tailnet, Ready, NoScope, Admin, Own;
     UpdateOauthClient  => update_oauth_client,  MIN, Tailnet, Ready, NoScope, Admin, Own;
-    DeleteOauthClient  => delete_oauth_client,  MIN, Tailnet, Ready, NoScope, Admin, Own;
+    DeleteOauthClient  => delete_oauth_client,  MIN, Tailnet, Ready, NoScope, Revocation, Own;
     RotateClientSecret => rotate_client_secret, MIN, Tailnet, Ready, NoScope, Admin, Own;
     RedeemSignInLink   => redeem_sign_in_link,  MIN, Tailnet, Ready, NoScope, Admin, Own;
     ConfirmSecret      => confirm_secret,       MIN, Tailnet, Ready, NoScope, Admin, Own;
-    RevokeStolen       => revoke_stolen,        MIN, Tailnet, Ready, NoScope, Admin, Own;
+    RevokeStolen       => revoke_stolen,        MIN, Tailnet, Ready, NoScope, Revocation, Own;
 
     // Authentication and tokens
     RecordApiKeyUses => record_api_key_uses, MIN, Tailnet, Ready, Unlimited,      Admin, Own;
@@ -140,9 +140,9 @@ commands! {
     RecordRefusedClient => record_refused_client, MIN, Tailnet, Ready, Unlimited, Admin,  Own;
 
     // Nodes
-    DeleteNode        => delete_node,         MIN, Tailnet, Ready, OwnNodesOr(Devices),  Admin, Own;
+    DeleteNode        => delete_node,         MIN, Tailnet, Ready, OwnNodesOr(Devices),  Revocation, Own;
     RenameNode        => rename_node,         MIN, Tailnet, Ready, OwnNodesOr(Devices),  Admin, Own;
-    SetNodeExpiry     => set_node_expiry,     MIN, Tailnet, Ready, OwnNodesOr(Devices),  Admin, Own;
+    SetNodeExpiry     => set_node_expiry,     MIN, Tailnet, Ready, OwnNodesOr(Devices),  by(expiry_queue), Own;
     SetNodeTags       => set_node_tags,       MIN, Tailnet, Ready, Write(Devices),       Admin, Own;
     SetNodeAttributes => set_node_attributes, MIN, Tailnet, Ready, by(attributes_right), Admin, Own;
     SetNodeIpv4       => set_node_ipv4,       MIN, Tailnet, Ready, Write(Devices),       Admin, Own;
@@ -150,7 +150,7 @@ commands! {
 
     // Device approval and node maintenance
     ApproveNode        => approve_node,         MIN, Tailnet, Ready, Write(Devices), Admin, Own;
-    RevokeNodeApproval => revoke_node_approval, MIN, Tailnet, Ready, Write(Devices), Admin, Own;
+    RevokeNodeApproval => revoke_node_approval, MIN, Tailnet, Ready, Write(Devices), Revocation, Own;
     BackfillAddresses  => backfill_addresses,   MIN, Tailnet, Ready, Write(Devices), Admin, Own;
     PruneNodes         => prune_nodes,          MIN, Tailnet, Ready, Write(Devices), Admin, Own;
     ObserveNodes       => observe_nodes,        MIN, Tailnet, Ready, Unlimited,      Admin, Own;
@@ -175,11 +175,11 @@ commands! {
 
     // DNS
     AddDnsRecord       => add_dns_record,       MIN, Tailnet, Ready, Write(Dns), Admin, Own;
-    DeleteDnsRecords   => delete_dns_records,   MIN, Tailnet, Ready, Write(Dns), Admin, Own;
+    DeleteDnsRecords   => delete_dns_records,   MIN, Tailnet, Ready, Write(Dns), Revocation, Own;
     OverrideDns        => override_dns,         MIN, Tailnet, Ready, Write(Dns), Admin, Own;
     PatchSplitDns      => patch_split_dns,      MIN, Tailnet, Ready, Write(Dns), Admin, Own;
     PutDnsProfile      => put_dns_profile,      MIN, Tailnet, Ready, Write(Dns), Admin, Own;
-    DeleteDnsProfile   => delete_dns_profile,   MIN, Tailnet, Ready, Write(Dns), Admin, Own;
+    DeleteDnsProfile   => delete_dns_profile,   MIN, Tailnet, Ready, Write(Dns), Revocation, Own;
     SetExtraRecords    => set_extra_records,    MIN, Tailnet, Ready, Unlimited,  Admin, Own;
     SetFunnelRecords   => set_funnel_records,   MIN, Tailnet, Ready, Unlimited,  Admin, Own;
     AddDnsChallenge    => add_dns_challenge,    MIN, Tailnet, Ready, Unlimited,  Admin, Own;
@@ -187,7 +187,7 @@ commands! {
 
     // Services
     PutService        => put_service,         MIN, Tailnet, Ready, Write(Services), Admin, Own;
-    DeleteService     => delete_service,      MIN, Tailnet, Ready, Write(Services), Admin, Own;
+    DeleteService     => delete_service,      MIN, Tailnet, Ready, Write(Services), Revocation, Own;
     DecideServiceHost => decide_service_host, MIN, Tailnet, Ready, Write(Services), Admin, Own;
     ReportServices    => report_services,     MIN, Tailnet, Ready, Unlimited,       Admin, Own;
 
@@ -202,7 +202,7 @@ commands! {
     // Webhooks
     CreateWebhook => create_webhook, MIN, Tailnet, Ready, Write(Webhooks), Admin, Own;
     UpdateWebhook => update_webhook, MIN, Tailnet, Ready, Write(Webhooks), Admin, Own;
-    DeleteWebhook => delete_webhook, MIN, Tailnet, Ready, Write(Webhooks), Admin, Own;
+    DeleteWebhook => delete_webhook, MIN, Tailnet, Ready, Write(Webhooks), Revocation, Own;
     TestWebhook   => test_webhook,   MIN, Tailnet, Ready, Write(Webhooks), Admin, Own;
     DequeueEvents => dequeue_events, MIN, Tailnet, Ready, Unlimited,       Admin, Own;
 }
@@ -248,6 +248,26 @@ fn up_level(op: &v1::ReplicaUp) -> u32 {
 
 fn audited_queue(audited: &v1::Audited) -> Queue {
     audited_op(audited).map_or(Admin, Queue::of)
+}
+
+const fn suspension_queue(op: &v1::SetUserSuspended) -> Queue {
+    if op.suspended { Revocation } else { Admin }
+}
+
+const fn expiry_queue(op: &v1::SetNodeExpiry) -> Queue {
+    if op.expires_at_ms.is_some() { Revocation } else { Admin }
+}
+
+fn scim_user_queue(op: &v1::PutScimUser) -> Queue {
+    if op.user.as_ref().is_some_and(|user| user.deleted || !user.active) {
+        Revocation
+    } else {
+        Admin
+    }
+}
+
+fn access_queue(op: &v1::DecideAccess) -> Queue {
+    if op.state() == v1::AccessState::Ended { Revocation } else { Admin }
 }
 
 fn audited_op(audited: &v1::Audited) -> Option<&Op> {

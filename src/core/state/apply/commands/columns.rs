@@ -65,6 +65,8 @@ impl Right {
 pub enum Queue {
     /// Changes by administrators and by the cluster itself, and logouts.
     Admin,
+    /// Deletions and revocations by administrators, which a flood of other changes must not delay.
+    Revocation,
     /// Registrations, for which clients wait.
     Registration,
     /// Paths and presence of nodes, for which no request waits.
