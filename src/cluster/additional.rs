@@ -18,6 +18,7 @@ use super::consensus::Consensus;
 use super::error::{ProposeError, ReadError};
 use super::handle::Cluster;
 use super::machine::Machine;
+use super::proposals::transfer::TransferMeter;
 use super::view::{Applied, View};
 
 /// Maximum number of entries of all additional tailnets in flight. Each tailnet has a limited number
@@ -63,6 +64,14 @@ impl Cluster {
         let log = Arc::new(self.log_of(id)?);
         let replica = Arc::clone(&self.inner.replica);
         Some(Self::of_tailnet(log, view, None, replica, JoinSet::new()))
+    }
+
+    /// Starts to charge additional tailnets for the time that their entries need to reach this
+    /// replica. Apply then calls [`Consensus::now`].
+    pub fn measure_transfers(&self) {
+        if let Some(additional) = &self.inner.additional {
+            *additional.machine.transfers.lock() = Some(TransferMeter::new(&self.inner.consensus));
+        }
     }
 
     /// Subscribes to the changes of all additional tailnets, apart from those of the cluster's

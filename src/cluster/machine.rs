@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use prost::{DecodeError, Message};
 use tokio::sync::{broadcast, watch};
 
+use super::proposals::transfer::TransferMeter;
 use super::view::{Applied, AppliedChange, CHANGES_KEPT, View};
 
 /// Number of rows that are passed between the two threads of a load at once.
@@ -35,6 +36,7 @@ pub struct Machine {
     additional_changes: broadcast::Sender<Arc<Applied>>,
     /// Index of the published states; entries that change nothing advance it, too.
     applied: watch::Sender<u64>,
+    pub(super) transfers: Mutex<Option<TransferMeter>>,
 }
 
 #[derive(Default)]
@@ -61,6 +63,7 @@ impl Machine {
             additional: Mutex::default(),
             additional_changes: broadcast::channel(CHANGES_KEPT).0,
             applied,
+            transfers: Mutex::default(),
         }
     }
 
@@ -175,6 +178,13 @@ impl StateMachine for Machine {
             now: Timestamp::from_unix_ms(ctx.now_ms),
             level: ctx.level,
         };
+        let transfer =
+            self.transfers.lock().as_mut().and_then(|meter| meter.observe(ctx.now, bytes));
+        if let Some(time) = transfer
+            && let Some(view) = self.open_view(id)
+        {
+            view.log_share.charge_transfer(&command, time);
+        }
         let mut working = self.working.lock();
         let applied = self
             .measure(id, &command, bytes, || working.tailnets.apply(&ctx, id, &command))

@@ -35,6 +35,8 @@ pub enum Limit {
     StoredBytes,
     /// The share of an additional tailnet in the log; the entry is only delayed
     LogShare,
+    /// The share of an additional tailnet in the links between replicas
+    TransferShare,
     /// `REPORT_COST` of a node's path reports
     PathRate,
     /// `UNKNOWN_NODES_MAX` of path reports from other replicas

@@ -6,6 +6,7 @@ pub(crate) mod change_rate;
 mod concurrent_tests;
 mod entry;
 pub(crate) mod log_share;
+pub(crate) mod transfer;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -16,13 +17,14 @@ use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::COMMAND_BYTES_MAX;
 use hydrascale_state::{Queue, required_level};
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tracing::{Instrument, Span};
 
 use self::entry::{inner_op, send};
 use self::log_share::LogShare;
+use self::transfer::{LARGE_BYTES, TransferShare};
 use super::consensus::Consensus;
 use super::error::ProposeError;
 use super::metrics::{ClusterMetrics, Limit};
@@ -38,6 +40,8 @@ const BATCH_OPS_MAX: usize = 64;
 /// Maximum size of an entry with more than one operation, in bytes: several fit into one append
 /// message.
 const BATCH_BYTES_MAX: usize = 128 * 1024;
+/// The same for a queue that has used its share of the links; such an entry adds no debt.
+const THROTTLED_BYTES_MAX: usize = LARGE_BYTES - OP_OVERHEAD_BYTES;
 /// Encoding overhead of an operation in a batch, in bytes: tags and lengths.
 const OP_OVERHEAD_BYTES: usize = 16;
 /// Maximum number of entries in flight: enough to keep replication busy while the next batch is
@@ -76,6 +80,8 @@ struct QueuedProposal {
     queued_at: Instant,
     /// Span of the proposer.
     span: Span,
+    /// Room of a large proposal in its tailnet's share of the links.
+    reservation: Option<OwnedSemaphorePermit>,
     done: oneshot::Sender<Result<pb::Done, ProposeError>>,
 }
 
@@ -86,6 +92,7 @@ pub(super) struct Proposals {
     revocations: mpsc::Sender<QueuedProposal>,
     registrations: mpsc::Sender<QueuedProposal>,
     reports: mpsc::Sender<QueuedProposal>,
+    share: Arc<LogShare>,
     metrics: ClusterMetrics,
 }
 
@@ -108,6 +115,7 @@ impl Proposals {
             revocations: spawn(Queue::Revocation),
             registrations: spawn(Queue::Registration),
             reports: spawn(Queue::Report),
+            share: Arc::clone(share),
             metrics,
         }
     }
@@ -122,7 +130,12 @@ impl Proposals {
 
     pub(super) async fn propose(&self, op: Op) -> Result<pb::Done, ProposeError> {
         let bytes = self.check_size(&op)?;
-        let queue = match queue_of(&op) {
+        let kind = queue_of(&op);
+        let reservation = match self.share.transfer(kind).filter(|_| bytes >= LARGE_BYTES) {
+            Some(transfer) => Some(Box::pin(transfer.reserve(bytes, &self.metrics)).await?),
+            None => None,
+        };
+        let queue = match kind {
             Queue::Admin => &self.administration,
             Queue::Revocation => &self.revocations,
             Queue::Registration => &self.registrations,
@@ -135,6 +148,7 @@ impl Proposals {
             bytes,
             queued_at: Instant::now(),
             span: Span::current(),
+            reservation,
             done,
         };
         queue.try_send(queued).map_err(|error| self.not_queued(&error))?;
@@ -234,7 +248,13 @@ impl Batcher {
                 self.refuse_expired(first);
                 continue;
             }
-            let weight = if self.is_pipelined(&first) {
+            // Beyond its share of the links, a queue sends one small entry at a time.
+            // Revocations must not pile up here; their rate limits their bytes.
+            let is_throttled = self.kind != Queue::Revocation
+                && share.transfer(self.kind).is_some_and(TransferShare::is_overdrawn);
+            let weight = if is_throttled {
+                PIPELINED_MAX
+            } else if self.is_pipelined(&first) {
                 self.pace().await;
                 1
             } else {
@@ -253,7 +273,8 @@ impl Batcher {
             if first.done.is_closed() {
                 continue;
             }
-            let batch = self.collect_batch(first);
+            let bytes_max = if is_throttled { THROTTLED_BYTES_MAX } else { BATCH_BYTES_MAX };
+            let batch = self.collect_batch(first, bytes_max);
             let consensus = Arc::clone(&consensus);
             let metrics = self.metrics.clone();
             let share = Arc::clone(&share);
@@ -365,7 +386,7 @@ impl Batcher {
     }
 
     /// Returns `first` and as many further queued proposals as fit into one entry.
-    fn collect_batch(&mut self, first: QueuedProposal) -> Vec<QueuedProposal> {
+    fn collect_batch(&mut self, first: QueuedProposal, bytes_max: usize) -> Vec<QueuedProposal> {
         let (mut bytes, level) = (first.bytes, first.level);
         let mut batch = vec![first];
         while batch.len() < BATCH_OPS_MAX
@@ -377,7 +398,7 @@ impl Batcher {
             // An entry refused for its feature level must not contain other operations. Reports
             // are only proposed at a level that the cluster has.
             let has_other_level = next.level != level && self.kind != Queue::Report;
-            if bytes + next.bytes > BATCH_BYTES_MAX || has_other_level {
+            if bytes + next.bytes > bytes_max || has_other_level {
                 self.next = Some(next);
                 break;
             }

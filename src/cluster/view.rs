@@ -65,7 +65,7 @@ impl View {
         let index = *applied.borrow();
         Self {
             cpu: if state.is_first() { CpuShare::default() } else { CpuShare::limited() },
-            log_share: Arc::default(),
+            log_share: Arc::new(LogShare::new(!state.is_first())),
             published: ArcSwap::from_pointee(Published { index, changed: index, state }),
             changes: broadcast::channel(CHANGES_KEPT).0,
             applied,

@@ -1,9 +1,10 @@
 //! Replication and failover on long, lossy and narrow links.
 
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use futures::future::try_join_all;
+use futures::future::{try_join, try_join_all};
 use hydrascale_kit::cluster::Options;
 use hydrascale_kit::network::address::replica_ip;
 use hydrascale_kit::network::sites::{A, B, C, Link};
@@ -27,6 +28,7 @@ pub(super) fn release() -> Vec<Scenario> {
         "replication: a replica behind 1 Mbit/s receives a snapshot once" => snapshot,
         "replication: a new replica does not vote while it lacks a few large entries" => late_vote,
         "replication: an overloaded link is named, and large writes wait or are refused" => overload,
+        "replication: a tenant's large policies leave a slow link to other tailnets" => shared_link,
         "replication: a replica that is far behind is not ready while it catches up" => far_behind,
         "replication: steady writes survive 3 % loss" => steady_writes,
     ];
@@ -195,6 +197,54 @@ async fn far_behind(context: Context) -> Result<()> {
     regions.network.set_access(replica_ip(C), Link::default());
     wait_for_fault(false).await?;
     ensure!(regions.cluster.term().await? == term, "the leader changed");
+    Ok(())
+}
+
+async fn shared_link(context: Context) -> Result<()> {
+    let regions = Regions::start(&context).await?;
+    let first = regions.rest(A).await?;
+    let words = ["apikeys", "create", "--scope=tailnets"];
+    let made = regions.cluster.replica(A)?.command(&words).await?;
+    let key = made.as_str().or_else(|| made["apiKey"].as_str()).context("no API key")?;
+    let mut operator = first.clone();
+    key.clone_into(&mut operator.key);
+    operator.ok("POST", "/tailnet", json!({"name": "evil"})).await?;
+    let mut evil = operator.in_tailnet("evil");
+    evil.servers = [A, B, C].map(|site| regions.front(site)).to_vec();
+    try_join_all((0..3).map(|_| create_user(&evil))).await?;
+    regions.network.change_links(|link| link.mbit = Some(2));
+
+    let is_flooding = Cell::new(true);
+    let flood = async {
+        let policies = (0..3).map(|_| evil.call("PUT", "/policy", Some(policy(970))));
+        let responses = try_join_all(policies).await;
+        is_flooding.set(false);
+        responses
+    };
+    let writes = async {
+        let mut longest = Duration::ZERO;
+        while is_flooding.get() {
+            let began = Instant::now();
+            create_user(&first).await?;
+            longest = longest.max(began.elapsed());
+        }
+        anyhow::Ok(longest)
+    };
+    let (responses, longest) = Box::pin(try_join(flood, writes)).await?;
+    context.measured("longest write of another tailnet", format!("{longest:.1?}"));
+    ensure!(responses.iter().any(|(status, _)| *status == 200), "no policy was accepted");
+    wait_applied(&regions).await?;
+
+    for site in [A, B, C] {
+        evil.servers = vec![regions.front(site)];
+        let (status, _) = evil.call("PUT", "/policy", Some(policy(100))).await?;
+        ensure!(status == 503, "a further policy at site {site} got status {status}");
+        create_user(&evil).await?;
+        let busiest = regions.cluster.status(site).await?["busiestTailnets"].take();
+        let is_named =
+            |usage: &Value| usage["resource"] == "log_percent" && usage["tailnet"] == "evil";
+        ensure!(busiest.as_array().is_some_and(|all| all.iter().any(is_named)), "{busiest}");
+    }
     Ok(())
 }
 

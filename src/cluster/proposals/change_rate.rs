@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep_until};
 
+use super::entry::inner_op;
 use super::queue_of;
 use crate::error::ProposeError;
 use crate::metrics::{ClusterMetrics, Limit};
@@ -20,6 +21,8 @@ use crate::view::View;
 const BURST: Duration = Duration::from_secs(2);
 /// Longest wait of a change beyond that; a later one is refused.
 const WAIT_MAX: Duration = Duration::from_secs(2);
+/// A revocation counts as one more change for each such part of its size.
+const REVOCATION_UNIT_BYTES: usize = 128;
 
 /// Times up to which the quota is used. Each queue has its own, so that a flood in one does not
 /// delay another. Reports of nodes have other limits.
@@ -47,7 +50,8 @@ impl ChangeRate {
             (Queue::Admin, Some(rate)) => (&self.administration, rate),
             (Queue::Registration, Some(rate)) => (&self.registrations, rate),
             (Queue::Revocation, Some(rate)) => {
-                self.admit_revocation(actor, rate, view, metrics).await;
+                let weight = 1 + inner_op(op).encoded_len() / REVOCATION_UNIT_BYTES;
+                self.admit_revocation(actor, rate / weight as u64, view, metrics).await;
                 return Ok(());
             }
         };

@@ -19,10 +19,12 @@ use crate::metrics::{ClusterMetrics, Limit};
 /// queues behind the entries of other tailnets.
 pub(super) async fn send(
     consensus: &dyn Consensus,
-    batch: Vec<QueuedProposal>,
+    mut batch: Vec<QueuedProposal>,
     account: &Account,
     metrics: &ClusterMetrics,
 ) {
+    let _reservations =
+        Vec::from_iter(batch.iter_mut().filter_map(|queued| queued.reservation.take()));
     let (mut ops, mut answers): (Vec<Op>, Vec<_>) =
         batch.into_iter().map(|queued| (queued.op, queued.done)).unzip();
     while !ops.is_empty() {

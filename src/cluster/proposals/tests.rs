@@ -231,6 +231,7 @@ async fn a_change_of_another_feature_level_shares_no_entry() {
             level,
             queued_at: Instant::now(),
             span: Span::none(),
+            reservation: None,
             done,
         };
         assert!(queue.try_send(queued).is_ok());
@@ -239,7 +240,7 @@ async fn a_change_of_another_feature_level_shares_no_entry() {
     let mut batcher = Batcher::new(Queue::Admin, incoming, ClusterMetrics::default());
     for expected in [2, 2, 1] {
         let first = batcher.next_queued().await.unwrap();
-        assert_eq!(batcher.collect_batch(first).len(), expected);
+        assert_eq!(batcher.collect_batch(first, BATCH_BYTES_MAX).len(), expected);
     }
 }
 

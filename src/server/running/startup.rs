@@ -54,6 +54,7 @@ impl<'a> Startup<'a> {
     ) -> Result<Self, ServeError> {
         let cluster =
             Cluster::new(Arc::new(replica.clone()), machine, replica.id(), replica.incarnation());
+        cluster.measure_transfers();
         crate::additional::check_base_domain(config, &cluster)?;
         let mut reloader = Reloader::new(config.clone());
         let own_config = cluster.own_config().clone();
