@@ -123,9 +123,11 @@ simulate: setup-build
 
 # FILTER=text selects the cases whose names contain the text, LIST=1 prints their names, and VERBOSE=1 prints the cost of
 # each step. SEED=text chooses the random pairs. The limits are those of the build of the tests.
+# SHARD=1/4 runs the first of four parts.
 search: test-build
 	@HYDRASCALE_SEARCH_FILTER="$(FILTER)" HYDRASCALE_SEARCH_LIST=$(LIST) HYDRASCALE_SEARCH_VERBOSE=$(VERBOSE) \
-	  HYDRASCALE_SEARCH_SEED=$(SEED) $(STAGE) search $(CARGO_TEST) --test search -- --ignored --nocapture
+	  HYDRASCALE_SEARCH_SEED=$(SEED) HYDRASCALE_SEARCH_SHARD=$(SHARD) \
+	  $(STAGE) search $(CARGO_TEST) --test search -- --ignored --nocapture
 
 # `make unit SEED=N` repeats a run.
 properties: test-build

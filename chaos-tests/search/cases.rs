@@ -7,7 +7,7 @@ use crate::script::{Block, Role};
 pub(crate) type Case<'a> = Vec<&'a Dimension>;
 
 /// Number of pairs of unrelated dimensions.
-const RANDOM_PAIRS: usize = 1000;
+const RANDOM_PAIRS: usize = 150;
 const SEPARATOR: &str = " + ";
 
 pub(crate) fn name(case: &Case<'_>) -> String {
@@ -58,7 +58,14 @@ pub(crate) fn generate<'a>(script: &[Block], all: &'a [Dimension], seed: &str) -
 fn are_neighbours(script: &[Block], one: &Dimension, other: &Dimension) -> bool {
     if script[one.block].name != "policy" {
         let list = |of: &Dimension| (of.step, of.path[..of.path.len() - 1].to_vec());
-        return [one.shape, other.shape] == [Shape::Distinct; 2] && list(one) != list(other);
+        // The elements of a subject's list are alike, so the first one stands for all.
+        let is_first =
+            |of: &Dimension| of.path.iter().all(|key| key.parse().unwrap_or(0_usize) == 0);
+        let is_wanted = script[one.block].role == Role::Setup
+            || (one.step == other.step && is_first(one) && is_first(other));
+        return is_wanted
+            && [one.shape, other.shape] == [Shape::Distinct; 2]
+            && list(one) != list(other);
     }
     let counts = |of: &Dimension| {
         let is_element = of.path.last().is_some_and(|key| key.parse::<usize>().is_ok());

@@ -56,8 +56,12 @@ fn the_sample_policy_has_every_field() {
 #[test]
 fn every_step_of_the_setup_and_every_probe_succeeds() {
     let _alone = ALONE.lock();
-    let trial = Trial::run(&growth::select(&script::blocks(), &Vec::new()), 1, 0, &[]);
-    assert_eq!((trial.refusal, trial.failed_probes), (None, Vec::new()));
+    let unchanged = growth::select(&script::blocks(), &Vec::new());
+    for skips_setup in [false, true] {
+        let trial =
+            Trial { ignores_cpu: true, skips_setup, ..Trial::default() }.run(&unchanged, &[]);
+        assert_eq!((trial.refusal, trial.failed_probes), (None, Vec::new()));
+    }
 }
 
 fn field_name(path: &[String]) -> String {

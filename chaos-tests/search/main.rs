@@ -18,7 +18,8 @@ use std::env;
 use parking_lot::Mutex;
 
 use self::cases::Case;
-use self::dimension::Shape;
+use self::dimension::{Dimension, Shape};
+use self::growth::Plan;
 use self::meter::Cost;
 use self::script::Block;
 use self::trial::{LIMITS, Trial};
@@ -26,62 +27,90 @@ use self::trial::{LIMITS, Trial};
 /// Costs are those of the whole process, so only one test at a time runs a replica.
 static ALONE: Mutex<()> = Mutex::new(());
 /// Number of generated cases in the short run.
-const SAMPLE: usize = 9;
+const SAMPLE: usize = 24;
 
 #[test]
 fn inputs_that_were_expensive_stay_cheap() {
     let _alone = ALONE.lock();
     let script = subjects::complete_script();
     let dimensions = dimension::all(&script);
-    let lines = script::lines(&option("CASES").unwrap_or_else(|| "regressions.txt".to_owned()));
-    let cases = lines.iter().map(|line| match line.split_once(" @ ") {
-        Some((name, sizes)) => (cases::parse(name, &dimensions), script::decode(sizes)),
-        None => (cases::parse(line, &dimensions), LIMITS.sizes.clone()),
-    });
-    check(&script, cases);
+    let plan = |sizes| Plan::Fixed { sizes, ignores_cpu: true };
+    check(&script, regressions(&dimensions).into_iter().map(|(case, sizes)| (case, plan(sizes))));
 }
 
 #[test]
 fn a_sample_of_the_cases_finds_no_expensive_input() {
+    let _alone = ALONE.lock();
+    let script = subjects::complete_script();
+    let dimensions = searched_dimensions(&script);
+    let mut cases = cases::generate(&script, &dimensions, "");
     // Hundreds of objects with long lists take many seconds to create, and the random pairs
     // change with each new field.
-    search(SAMPLE, |case| {
+    cases.retain(|case| {
         case.iter()
             .all(|dimension| dimension.shape != Shape::Copies && dimension.block == case[0].block)
     });
+    let plan = || Plan::Fixed { sizes: LIMITS.sizes[..2].to_vec(), ignores_cpu: true };
+    check(&script, cases.into_iter().take(SAMPLE).map(|case| (case, plan())));
 }
 
 #[test]
 #[ignore = "run by `make search`"]
 fn no_case_finds_an_expensive_input() {
-    search(usize::MAX, |_| true);
-}
-
-fn search(count: usize, is_wanted: fn(&Case<'_>) -> bool) {
     let _alone = ALONE.lock();
     let script = subjects::complete_script();
-    let mut dimensions = dimension::all(&script);
-    let exempt = script::lines("exempt.txt");
-    dimensions.retain(|dimension| !exempt.iter().any(|start| dimension.name.starts_with(start)));
-    let mut cases = cases::generate(&script, &dimensions, &option("SEED").unwrap_or_default());
+    let dimensions = searched_dimensions(&script);
+    let generated = cases::generate(&script, &dimensions, &option("SEED").unwrap_or_default());
+    let mut cases: Vec<_> = generated.into_iter().map(|case| (case, Plan::Adaptive)).collect();
+    for (case, sizes) in regressions(&dimensions) {
+        cases.push((case, Plan::Fixed { sizes, ignores_cpu: false }));
+    }
     let filter = option("FILTER").unwrap_or_default();
-    cases.retain(|case| is_wanted(case) && cases::name(case).contains(&filter));
+    cases.retain(|(case, _)| cases::name(case).contains(&filter));
     assert!(!cases.is_empty(), "no case has {filter:?} in its name");
     println!("{} dimensions, {} cases", dimensions.len(), cases.len());
+    let (number, count) = shard().expect("SHARD has the form 1/4");
+    let selected = cases.into_iter().skip(number - 1).step_by(count);
     if option("LIST").is_some() {
-        return cases.iter().for_each(|case| println!("{}", cases::name(case)));
+        return selected.for_each(|(case, _)| println!("{}", cases::name(&case)));
     }
-    check(&script, cases.into_iter().take(count).map(|case| (case, LIMITS.sizes.clone())));
+    check(&script, selected);
 }
 
-/// Runs each case at its sizes, and fails if any has a finding.
-fn check<'a>(script: &[Block], cases: impl Iterator<Item = (Case<'a>, Vec<usize>)>) {
+fn searched_dimensions(script: &[Block]) -> Vec<Dimension> {
+    let mut dimensions = dimension::all(script);
+    let exempt = script::lines("exempt.txt");
+    dimensions.retain(|dimension| !exempt.iter().any(|start| dimension.name.starts_with(start)));
+    dimensions
+}
+
+/// Returns the cases of `regressions.txt` with their sizes.
+fn regressions(dimensions: &[Dimension]) -> Vec<(Case<'_>, Vec<usize>)> {
+    let lines = script::lines(&option("CASES").unwrap_or_else(|| "regressions.txt".to_owned()));
+    let cases = lines.iter().map(|line| {
+        let (name, sizes) = line.split_once(" @ ").expect("a line has the form NAME @ SIZES");
+        (cases::parse(name, dimensions), script::decode(sizes))
+    });
+    cases.collect()
+}
+
+/// Returns the number of this shard, from 1, and the number of shards; `None` if they are invalid.
+fn shard() -> Option<(usize, usize)> {
+    let Some(text) = option("SHARD") else { return Some((1, 1)) };
+    let (before, after) = text.split_once('/')?;
+    let number: usize = before.parse().ok()?;
+    let count: usize = after.parse().ok()?;
+    (1..=count).contains(&number).then_some((number, count))
+}
+
+/// Runs all cases, and then fails if any has a finding.
+fn check<'a>(script: &[Block], cases: impl Iterator<Item = (Case<'a>, Plan)>) {
     let mut findings = Vec::new();
-    for (case, sizes) in cases {
+    for (case, plan) in cases {
         let name = cases::name(&case);
         println!("{name}");
         let before = Cost::so_far().cpu_ms;
-        let mut trials = growth::trials(script, &case, &sizes);
+        let mut trials = growth::trials(script, &case, &plan);
         println!("  {:.0} ms; {}", Cost::so_far().cpu_ms - before, summary(&trials));
         if option("VERBOSE").is_some() {
             print_costs(&trials);

@@ -1,5 +1,6 @@
 //! Replica in this process: the real state machine, API and map streams on an in-memory log.
 
+use std::borrow::Cow;
 use std::cell::OnceCell;
 use std::future::pending;
 use std::sync::LazyLock;
@@ -20,20 +21,23 @@ use hydrascale_netmap::NetmapConfig;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::secret::{SecretKind, SecretText};
 use hydrascale_state::testing::PEPPER;
-use hydrascale_types::NodeId;
 use hydrascale_types::tailcfg::CURRENT_CAPVER;
+use hydrascale_types::{NodeId, ReplicaId};
 use hydrascale_webhooks::WebhookOptions;
 use prost_reflect::DynamicMessage;
 use serde_json::{Value, json};
 use tokio::runtime::Builder;
 use tokio::task::JoinSet;
+use tokio::time::sleep;
 use tower::ServiceExt as _;
 
 use crate::meter::Cost;
-use crate::script::{Action, Step, decode};
+use crate::script::{self, Action, Role, Step, decode};
 
 /// Secret of all API keys and OAuth clients.
 const SECRET: [u8; 32] = [1; 32];
+/// Simulated time after a step, in which the policy is compiled and the map streams are served.
+pub(crate) const SETTLE: Duration = Duration::from_secs(1);
 
 /// Response to a step, or the reason for its refusal.
 pub(crate) type Response = Result<Bytes>;
@@ -51,18 +55,62 @@ pub(crate) struct Replica {
     newest_id: u64,
 }
 
+/// Log and counters of a replica that has run the unchanged setup.
+struct Fixture {
+    control: LocalControl,
+    keys: u64,
+    newest_id: u64,
+}
+
+impl Fixture {
+    fn new() -> Self {
+        Replica::run(async |mut replica| {
+            let setup = script::blocks().into_iter().filter(|block| block.role == Role::Setup);
+            for step in setup.flat_map(|block| block.steps) {
+                if let (Err(error), _) = replica.perform(&step, 0).await {
+                    panic!("the setup fails at {}: {error:#}", step.name);
+                }
+                sleep(SETTLE).await;
+            }
+            Self { control: replica.control, keys: replica.keys, newest_id: replica.newest_id }
+        })
+    }
+}
+
+/// Runs `work` on one thread whose clock advances only while it is idle.
+fn block_on<T>(work: impl Future<Output = T>) -> T {
+    hydrascale_net::blocking::simulate(|| Duration::from_millis(1));
+    let runtime = Builder::new_current_thread().enable_all().start_paused(true).build();
+    runtime.expect("the runtime starts").block_on(work)
+}
+
 impl Replica {
-    /// Runs `work` with a new replica, on one thread whose clock advances only while it is idle.
+    /// Runs `work` with an empty replica.
     pub(crate) fn run<T>(work: impl AsyncFnOnce(Self) -> T) -> T {
-        hydrascale_net::blocking::simulate(|| Duration::from_millis(1));
-        let runtime = Builder::new_current_thread().enable_all().start_paused(true).build();
-        runtime.expect("the runtime starts").block_on(async { work(Self::start().await).await })
+        block_on(async {
+            let (cluster, control) = Tailnet::builder().start().await;
+            cluster.finalize_upgrade().await.expect("the only replica supports its own level");
+            work(Self::new(cluster, control)).await
+        })
     }
 
-    async fn start() -> Self {
+    /// Runs `work` with a replica that has replayed the log of the unchanged setup.
+    pub(crate) fn run_after_setup<T>(work: impl AsyncFnOnce(Self) -> T) -> T {
+        static FIXTURE: LazyLock<Fixture> = LazyLock::new(Fixture::new);
+        // Creating the fixture starts a runtime, which cannot happen inside another one.
+        let fixture = LazyLock::force(&FIXTURE);
+        block_on(async {
+            let control = fixture.control.fork();
+            let mut replica = Self::new(control.handle(ReplicaId(1)), control);
+            replica.keys = fixture.keys;
+            replica.newest_id = fixture.newest_id;
+            sleep(SETTLE).await;
+            work(replica).await
+        })
+    }
+
+    fn new(cluster: Cluster, control: LocalControl) -> Self {
         static WEBHOOKS: LazyLock<WebhookOptions> = LazyLock::new(WebhookOptions::for_tests);
-        let (cluster, control) = Tailnet::builder().start().await;
-        cluster.finalize_upgrade().await.expect("the only replica supports its own level");
         let config = NetmapConfig::default().into();
         let streams = MapStreams::new(cluster.clone(), config, cluster.clock());
         let api = ApiState::remote(&cluster, &streams, PolicyMode::Database.into(), &WEBHOOKS);
@@ -82,7 +130,7 @@ impl Replica {
                 let path = path.replace('#', &copy.to_string());
                 self.call(method, path, key.as_deref(), &value).await
             }
-            Action::Command(name) => self.propose(name, value).await,
+            Action::Command(name) => self.propose(name, value.into_owned()).await,
             Action::Stream => {
                 self.open_stream(NodeId(number));
                 done()
@@ -96,10 +144,13 @@ impl Replica {
     }
 
     /// Replaces the variables that `samples/script.txt` describes.
-    fn fill(&mut self, value: &Value, copy: usize) -> Value {
+    fn fill<'a>(&mut self, value: &'a Value, copy: usize) -> Cow<'a, Value> {
+        let template = value.to_string();
+        if !template.contains(['#', '$']) {
+            return Cow::Borrowed(value);
+        }
         let hash = |kind| BASE64.encode(&SecretText::with_prefix(kind, "", &SECRET).hash(&PEPPER));
-        let mut text = value
-            .to_string()
+        let mut text = template
             .replace('#', &copy.to_string())
             .replace("$id", &self.newest_id.to_string())
             .replace("$prefix", &format!("{:012x}", self.keys))
@@ -110,7 +161,7 @@ impl Replica {
             let key = blake3::hash(&self.keys.to_le_bytes());
             text = text.replacen("$key", &BASE64.encode(key.as_bytes()), 1);
         }
-        decode(&text)
+        Cow::Owned(decode(&text))
     }
 
     async fn call(

@@ -19,7 +19,7 @@ pub(crate) enum Role {
 }
 
 /// Steps that belong together, such as those that create one router.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Block {
     pub(crate) name: String,
     pub(crate) role: Role,
@@ -29,7 +29,7 @@ pub(crate) struct Block {
 }
 
 /// Way in which the value of a step reaches the replica.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) enum Action {
     /// The value has the members `path`, `query`, `header` and `body`. Without the prefix of an API
     /// key, the request uses the local socket.
@@ -43,7 +43,7 @@ pub(crate) enum Action {
 }
 
 /// One input.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Step {
     pub(crate) name: String,
     pub(crate) action: Action,

@@ -22,13 +22,7 @@ const ATTEMPTS_MAX: usize = 30;
 /// Returns the script with all subjects, in the order in which the blocks run.
 pub(crate) fn complete_script() -> Vec<Block> {
     let mut blocks = script::blocks();
-    Replica::run(async |mut replica| {
-        let setup = blocks.iter().filter(|block| block.role == Role::Setup);
-        for step in setup.flat_map(|block| &block.steps) {
-            if let (Err(error), _) = replica.perform(step, 0).await {
-                panic!("the setup fails at {}: {error:#}", step.name);
-            }
-        }
+    Replica::run_after_setup(async |mut replica| {
         blocks.extend(hydrascale_generator::ALL.iter().map(|name| command(name, &replica)));
         blocks.extend(requests(&mut replica).await);
     });
