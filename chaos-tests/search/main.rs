@@ -7,6 +7,7 @@ mod completeness;
 mod dimension;
 mod growth;
 mod meter;
+mod protobuf;
 mod replica;
 mod script;
 mod subjects;

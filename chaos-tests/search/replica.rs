@@ -24,7 +24,6 @@ use hydrascale_state::testing::PEPPER;
 use hydrascale_types::tailcfg::CURRENT_CAPVER;
 use hydrascale_types::{NodeId, ReplicaId};
 use hydrascale_webhooks::WebhookOptions;
-use prost_reflect::DynamicMessage;
 use serde_json::{Value, json};
 use tokio::runtime::Builder;
 use tokio::task::JoinSet;
@@ -32,6 +31,7 @@ use tokio::time::sleep;
 use tower::ServiceExt as _;
 
 use crate::meter::Cost;
+use crate::protobuf;
 use crate::script::{self, Action, Role, Step, decode};
 
 /// Secret of all API keys and OAuth clients.
@@ -196,7 +196,7 @@ impl Replica {
         if let Some(hostinfo) = value.get_mut("hostinfoJson").filter(|json| json.is_object()) {
             *hostinfo = BASE64.encode(hostinfo.to_string().as_bytes()).into();
         }
-        let message = DynamicMessage::deserialize(reflect::descriptor(), json!({ name: value }))?;
+        let message = protobuf::message(reflect::descriptor(), json!({ name: value }))?;
         let op = reflect::to_op(&message);
         let creates = matches!(op, Op::RegisterNode(_) | Op::CreateUser(_));
         let (outcome, cost) = Cost::of(Box::pin(self.cluster.propose(op))).await;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use data_encoding::BASE64;
 use hydrascale_generator::{Generator, inner, reflect};
 use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::command::Op;
@@ -88,8 +89,11 @@ fn complete_field(value: &mut Value, field: &FieldDescriptor) {
                 complete_field(&mut value[field.json_name()], &field);
             }
         }
+    } else if value.is_null() && matches!(kind, Kind::Bytes) {
+        // Most fields of this kind are keys or hashes.
+        *value = BASE64.encode(&[1; 32]).into();
     } else if value.is_null() {
-        let is_text = matches!(kind, Kind::String | Kind::Bytes);
+        let is_text = matches!(kind, Kind::String);
         *value = if is_text { text_for(field.json_name()) } else { json!(1) };
     }
 }
@@ -193,7 +197,7 @@ fn complete_json(value: &mut Value, name: &str, schema: &Value, document: &Value
     }
 }
 
-/// Returns a plausible value for a field. The default is also valid Base64.
+/// Returns a plausible value for a field.
 fn text_for(field: &str) -> Value {
     static TEXTS: LazyLock<BTreeMap<String, String>> =
         LazyLock::new(|| decode(&script::read("samples/fields.json")));

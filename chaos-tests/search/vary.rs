@@ -2,6 +2,7 @@
 
 use std::net::Ipv4Addr;
 
+use data_encoding::BASE64;
 use serde_json::Value;
 
 /// Characters that separate the parts of a string, by precedence.
@@ -41,7 +42,7 @@ pub(crate) fn name(text: &str, offset: usize) -> String {
 }
 
 fn numbered(text: &str, offset: usize) -> Option<String> {
-    if text.len() == KEY_LENGTH && text.ends_with('=') {
+    if text.len() >= KEY_LENGTH && BASE64.decode(text.as_bytes()).is_ok() {
         return Some(format!("{offset:08}{}", text.get(8..)?));
     }
     let (head, tail) = text.split_at(text.find(|c: char| c.is_ascii_digit())?);
@@ -84,6 +85,7 @@ fn variants_keep_the_form_of_their_sample() {
     assert_eq!(name("host0:22", 3), "host3:22");
     assert_eq!(name("add 10.0.0.0/24", 129), "add 10.1.2.0/24");
     assert_eq!(name("tag:ci", 3), "tag:ci3");
+    assert_eq!(name(&"A".repeat(48), 3), format!("00000003{}", "A".repeat(40)));
     assert_eq!(long("user0@", 4), "useraaaa0@");
     assert_eq!(with_parts("*:22,80", 2), "*:22,80,82,84");
 }
