@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::dimension::{graft, visit};
 use crate::replica::Replica;
-use crate::script::{self, Step, decode, read};
+use crate::script::{self, Role, Step, decode, read};
 use crate::trial::Trial;
 use crate::{ALONE, growth, vary};
 
@@ -62,6 +62,16 @@ fn every_step_of_the_setup_and_every_probe_succeeds() {
             Trial { ignores_cpu: true, skips_setup, ..Trial::default() }.run(&unchanged, &[]);
         assert_eq!((trial.refusal, trial.failed_probes), (None, Vec::new()));
     }
+}
+
+#[test]
+fn the_samples_of_scim_and_of_the_client_protocol_are_accepted() {
+    let _alone = ALONE.lock();
+    let subjects = script::blocks().into_iter().filter(|block| block.role == Role::Subject);
+    let empty = || Trial { ignores_cpu: true, skips_setup: true, ..Trial::default() };
+    let refusals: Vec<String> =
+        subjects.filter_map(|block| empty().run(&[block], &[]).refusal).collect();
+    assert!(refusals.is_empty(), "fix these steps of samples/script.txt: {refusals:#?}");
 }
 
 fn field_name(path: &[String]) -> String {

@@ -8,6 +8,7 @@ mod dimension;
 mod growth;
 mod meter;
 mod protobuf;
+mod protocols;
 mod replica;
 mod script;
 mod subjects;

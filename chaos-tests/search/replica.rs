@@ -6,9 +6,9 @@ use std::future::pending;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result};
 use axum::Router;
-use axum::body::{Body, Bytes, to_bytes};
+use axum::body::{Body, Bytes};
 use axum::http::Request;
 use data_encoding::BASE64;
 use hydrascale_api::{ApiState, router};
@@ -28,11 +28,10 @@ use serde_json::{Value, json};
 use tokio::runtime::Builder;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
-use tower::ServiceExt as _;
 
 use crate::meter::Cost;
-use crate::protobuf;
 use crate::script::{self, Action, Role, Step, decode};
+use crate::{protobuf, protocols};
 
 /// Secret of all API keys and OAuth clients.
 const SECRET: [u8; 32] = [1; 32];
@@ -131,6 +130,10 @@ impl Replica {
                 self.call(method, path, key.as_deref(), &value).await
             }
             Action::Command(name) => self.propose(name, value.into_owned()).await,
+            Action::Grpc(name) => {
+                let rest = self.local.get_or_init(|| router(self.api.local())).clone();
+                Box::pin(protocols::grpc(rest, name, value.into_owned())).await
+            }
             Action::Stream => {
                 self.open_stream(NodeId(number));
                 done()
@@ -155,6 +158,7 @@ impl Replica {
             .replace("$id", &self.newest_id.to_string())
             .replace("$prefix", &format!("{:012x}", self.keys))
             .replace("$apiHash", &hash(SecretKind::ApiKey))
+            .replace("$authHash", &hash(SecretKind::PreAuthKey))
             .replace("$oauthHash", &hash(SecretKind::OauthClient));
         while text.contains("$key") {
             self.keys += 1;
@@ -171,7 +175,13 @@ impl Replica {
         key: Option<&str>,
         value: &Value,
     ) -> Result<(Response, Cost)> {
+        if path.starts_with("/machine/") {
+            return Box::pin(protocols::client(&self.api, method, &path, &value["body"])).await;
+        }
         let mut request = request(method, path, value)?;
+        if request.uri().path().starts_with("/scim/") {
+            return Box::pin(protocols::scim(&self.cluster, request)).await;
+        }
         let routes = match key {
             None => self.local.get_or_init(|| router(self.api.local())),
             Some(prefix) => {
@@ -181,15 +191,7 @@ impl Replica {
                 self.remote.get_or_init(|| router(self.api.clone()))
             }
         };
-        let exchange = async {
-            let (head, body) = routes.clone().oneshot(request).await?.into_parts();
-            let bytes = to_bytes(body, usize::MAX).await?;
-            match head.status.is_success() {
-                true => Ok(bytes),
-                false => Err(anyhow!("{}", String::from_utf8_lossy(&bytes))),
-            }
-        };
-        Ok(Cost::of(exchange).await)
+        Ok(Cost::of(protocols::exchange(routes.clone(), request)).await)
     }
 
     async fn propose(&mut self, name: &str, mut value: Value) -> Result<(Response, Cost)> {

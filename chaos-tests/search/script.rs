@@ -36,6 +36,8 @@ pub(crate) enum Action {
     Request { method: String, path: String, key: Option<String> },
     /// The value is the message of the command with this name, in protobuf's JSON.
     Command(String),
+    /// The value is the request of the gRPC method with this name, in protobuf's JSON.
+    Grpc(String),
     /// The value is the ID of a node that opens a map stream.
     Stream,
     /// The value is a number of seconds by which the clock advances.
@@ -92,7 +94,8 @@ impl Step {
                 let body = decode(if body.is_empty() { "{}" } else { body });
                 let mut value = json!({ "path": {}, "query": query, "header": {} });
                 value["body"] = body;
-                let path = format!("/api/{path}");
+                let path =
+                    if path.starts_with('/') { path.to_owned() } else { format!("/api/{path}") };
                 Self::new(name, Action::Request { method: method.to_owned(), path, key }, value)
             }
             (command, body) => Self::new(name, Action::Command(command.to_owned()), decode(body)),

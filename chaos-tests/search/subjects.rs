@@ -9,9 +9,10 @@ use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Command, outcome};
 use hydrascale_state::{ApplyContext, State};
-use prost_reflect::{FieldDescriptor, Kind};
+use prost_reflect::{FieldDescriptor, Kind, MethodDescriptor};
 use serde_json::{Value, json};
 
+use crate::protocols::GRPC_SERVICE;
 use crate::replica::Replica;
 use crate::script::{self, Action, Block, Role, Step, decode};
 
@@ -27,6 +28,7 @@ pub(crate) fn complete_script() -> Vec<Block> {
         blocks.extend(hydrascale_generator::ALL.iter().map(|name| command(name, &replica)));
         blocks.extend(requests(&mut replica).await);
     });
+    blocks.extend(GRPC_SERVICE.methods().map(|method| grpc_call(&method)));
     blocks.sort_by_key(|block| block.role);
     blocks
 }
@@ -70,6 +72,19 @@ fn command_step(op: &Op) -> Step {
     let mut step = Step::new(&label, Action::Command(name.to_owned()), value);
     complete_field(&mut step.complete, &field);
     step
+}
+
+/// Returns a call with all lists and strings of a gRPC method, in which each ID is 1.
+fn grpc_call(method: &MethodDescriptor) -> Block {
+    let mut value = json!({});
+    let input = method.input();
+    for field in input.fields() {
+        if field.is_list() || matches!(field.kind(), Kind::String | Kind::Uint64) {
+            complete_field(&mut value[field.json_name()], &field);
+        }
+    }
+    let step = Step::new(method.name(), Action::Grpc(method.name().to_owned()), value);
+    Block::new("grpc", Role::Subject, vec![step])
 }
 
 /// Adds all lists and strings that the value of a protobuf field lacks.
