@@ -2,10 +2,11 @@
 //! nodes.
 
 pub(crate) mod known;
+pub(crate) mod peers;
 pub(crate) mod update;
 
+use hydrascale_state::AttributeKind;
 use hydrascale_state::lock::LOCK_ATTRIBUTE;
-use hydrascale_state::{AttributeKind, Availability};
 use hydrascale_types::tailcfg::{CapMap, needs_escape};
 
 use super::applications::APP_CONNECTORS;
@@ -125,41 +126,6 @@ pub(super) fn of_node(
     // A backup or an import can contain attributes that were never checked.
     attributes.retain(|name, _| harm(name).is_none());
     attributes
-}
-
-/// Returns the attributes of a node that are sent to its peers (`tailcfg.Node.CapMap` of a peer).
-/// All exit nodes are suggested, unless the policy chooses some or their shields are up.
-pub(super) fn for_peers(
-    grants: &[AttributeGrant],
-    terms: &ResolvedTerms,
-    table: &NodeTable,
-    index: usize,
-) -> CapMap {
-    let has = |name| has_attribute(grants, terms, table, index, name);
-    let chooses = |grant: &AttributeGrant| grant.attributes.contains_key(SUGGEST_EXIT_NODE);
-    let availability = table.node(index).map(|node| node.rank.availability);
-    let is_suggested = table.approved_routes.exit_nodes.contains(index)
-        && availability != Some(Availability::ShieldsUp)
-        && !has(SUGGEST_NO_EXIT_NODE)
-        && (has(SUGGEST_EXIT_NODE) || !grants.iter().any(chooses));
-    let suggestion = is_suggested.then_some(SUGGEST_EXIT_NODE);
-    let subdomains = has(DNS_SUBDOMAINS).then_some(DNS_SUBDOMAINS);
-    let names = suggestion.into_iter().chain(subdomains);
-    names.map(|name| (name.to_owned(), Vec::new())).collect()
-}
-
-/// Returns true if the policy or an administrator gives an attribute to the node at this index.
-pub(super) fn has_attribute(
-    grants: &[AttributeGrant],
-    terms: &ResolvedTerms,
-    table: &NodeTable,
-    index: usize,
-    name: &str,
-) -> bool {
-    let mut giving = grants.iter().filter(|grant| grant.attributes.contains_key(name));
-    table.node(index).is_some_and(|node| {
-        giving.any(|grant| grant.applies_to(terms, index)) || node.attributes.has_capability(name)
-    })
 }
 
 /// Returns true if all peers get [`DISABLE_HYBRID_HANDSHAKES`]. Clients read it only on peers, so

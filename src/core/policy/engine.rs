@@ -7,7 +7,7 @@ mod services;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use hydrascale_state::State;
 use hydrascale_syntax::PolicyErrors;
@@ -25,6 +25,7 @@ use super::routing::ChooseRouter;
 use super::services::HostedService;
 use super::visibility::{Class, ClassInput, Classes};
 use super::{attributes, filter, login, routing};
+use crate::attributes::peers::PeerAttributes;
 use crate::filter::sources::Sources;
 use crate::node_table::policy_users::PolicyUsers;
 use crate::selector::resolved_terms::ResolvedTerms;
@@ -50,6 +51,7 @@ pub struct Engine {
     pub(super) sources: Sources,
     pub(super) classes: Classes,
     pub(super) funnel: Arc<Funnel>,
+    peer_attributes: OnceLock<PeerAttributes>,
 }
 
 impl Engine {
@@ -105,6 +107,7 @@ impl Engine {
             table,
             terms,
             funnel: Arc::default(),
+            peer_attributes: OnceLock::new(),
         }
     }
 
@@ -262,11 +265,11 @@ impl Engine {
     /// Returns true if the IPv4 address of a node is sent to no node (`disable-ipv4`).
     pub fn hides_ipv4(&self, node: NodeId) -> bool {
         let index = self.table.index(node);
-        index.is_some_and(|index| {
-            let grants = &self.plan.attribute_grants;
-            let name = attributes::DISABLE_IPV4;
-            attributes::has_attribute(grants, &self.terms, &self.table, index, name)
-        })
+        index.is_some_and(|index| self.for_peers().hides_ipv4(&self.table, index))
+    }
+
+    fn for_peers(&self) -> &PeerAttributes {
+        self.peer_attributes.get_or_init(|| PeerAttributes::of(self))
     }
 
     /// Returns the subnet routers and exit nodes, in id order.
@@ -363,12 +366,11 @@ impl Engine {
     /// Returns the attributes of a node that are sent to its peers.
     pub fn peer_attributes(&self, node: NodeId) -> CapMap {
         let index = self.table.index(node);
-        let mut sent = index.map_or_else(CapMap::new, |index| {
-            attributes::for_peers(&self.plan.attribute_grants, &self.terms, &self.table, index)
-        });
+        let mut sent =
+            index.map_or_else(CapMap::new, |index| self.for_peers().of_node(&self.table, index));
         sent.extend(self.funnel.peer_attribute(node).map(|name| (name, Vec::new())));
         let is_known = index.is_some() || self.is_ingress(node);
-        if is_known && attributes::disables_hybrid_handshakes(&self.document) {
+        if is_known && self.for_peers().disables_hybrid_handshakes {
             sent.insert(attributes::DISABLE_HYBRID_HANDSHAKES.to_owned(), Vec::new());
         }
         sent

@@ -192,7 +192,7 @@ impl<'a> Counter<'a> {
         let targets = self.add_terms(&entry.target);
         let bytes = strings_bytes(&entry.attr) + caps_bytes(&entry.app);
         self.cost.netmap_bytes += bytes;
-        // A netmap searches the entries for each peer, and Funnel copies the values for each node.
+        // Funnel and app connectors search the entries for each of their nodes.
         self.cost.steps +=
             product([targets.terms + entry.names.len() + bytes / RULE_BYTES, NODES / 2]);
         // An ingress gets the ports of each of its peers.

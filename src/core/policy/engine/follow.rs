@@ -1,6 +1,6 @@
 //! Update of an engine to a later state; unchanged parts are shared.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use hydrascale_state::{Change, State};
 
@@ -130,6 +130,7 @@ impl Engine {
             table,
             terms,
             funnel: Arc::default(),
+            peer_attributes: OnceLock::new(),
         }
     }
 }

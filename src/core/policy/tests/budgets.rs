@@ -229,3 +229,12 @@ fn services_that_exist_only_for_tests_count_towards_the_budget() {
     let error = office().try_engine(&policy.to_string()).map(drop).unwrap_err();
     assert!(error.contains("acls[1] exceeds the compile_bytes budget"), "{error}");
 }
+
+#[test]
+fn many_targets_of_an_attribute_are_not_searched_for_each_peer() {
+    let mut office = office();
+    let last = add_nodes(&mut office, 3, 10_000);
+    let entry = json!({"target": vec!["alice@"; 5], "attr": ["disable-ipv4"]});
+    let engine = stored(&office, json!({"nodeAttrs": vec![entry; 5000]}));
+    assert_eq!(Vec::from_iter((1..=last).filter(|id| engine.hides_ipv4(NodeId(*id)))), [2]);
+}
