@@ -98,19 +98,21 @@ impl AttributeGrant {
     }
 }
 
-/// Returns the attributes of the node at this index (`tailcfg.Node.CapMap`).
+/// Returns the attributes of the node at this index (`tailcfg.Node.CapMap`). Of the policy's
+/// attributes, only the wanted ones are copied.
 pub(super) fn of_node(
     grants: &[AttributeGrant],
     terms: &ResolvedTerms,
     table: &NodeTable,
     index: usize,
+    is_wanted: fn(&str) -> bool,
 ) -> CapMap {
     let Some(node) = table.node(index) else {
         return CapMap::new();
     };
     let mut attributes = by_role(table, index);
     for grant in grants.iter().filter(|grant| grant.applies_to(terms, index)) {
-        for (name, values) in &grant.attributes {
+        for (name, values) in grant.attributes.iter().filter(|(name, _)| is_wanted(name)) {
             let own = attributes.entry(name.clone()).or_default();
             // Applications add up. Of any other attribute, the last entry decides.
             if name != APP_CONNECTORS {

@@ -35,6 +35,7 @@ use hydrascale_types::tailcfg::PortRange;
 
 use super::posture::{Attributes, Posture};
 use super::selector::{LocatedSelector, Selector, SelectorError};
+use crate::funnel::IngressTags;
 use crate::sets::address_set::AddressSet;
 
 /// String with its position in the file.
@@ -61,6 +62,8 @@ pub struct Document {
     pub auto_approvers: AutoApprovers,
     /// Node attributes.
     pub node_attrs: Vec<NodeAttr>,
+    /// Tags that `nodeAttrs` makes ingresses of Funnel.
+    pub(super) ingress_tags: IngressTags,
     /// Connections that must, or must not, be allowed.
     pub tests: Vec<Test>,
     /// SSH logins that must, or must not, be allowed.

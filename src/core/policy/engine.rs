@@ -380,7 +380,13 @@ impl Engine {
     pub fn attributes(&self, node: NodeId) -> CapMap {
         let index = self.table.index(node);
         let mut attributes = index.map_or_else(CapMap::new, |index| {
-            attributes::of_node(&self.plan.attribute_grants, &self.terms, &self.table, index)
+            attributes::of_node(
+                &self.plan.attribute_grants,
+                &self.terms,
+                &self.table,
+                index,
+                |_| true,
+            )
         });
         self.add_service_attributes(node, &mut attributes);
         self.with_funnel_attributes(node, attributes)

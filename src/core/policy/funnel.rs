@@ -44,7 +44,11 @@ pub(super) struct IngressTags(Arc<BTreeSet<String>>);
 
 impl IngressTags {
     pub(super) fn of(document: &Document) -> Self {
-        let entries = document.node_attrs.iter().filter(|entry| names(entry, FUNNEL_INGRESS));
+        document.ingress_tags.clone()
+    }
+
+    pub(super) fn named_in(node_attrs: &[NodeAttr]) -> Self {
+        let entries = node_attrs.iter().filter(|entry| names(entry, FUNNEL_INGRESS));
         Self(Arc::new(entries.flat_map(tags).cloned().collect()))
     }
 
@@ -127,7 +131,9 @@ impl Funnel {
         let allowed = self.requesting.iter().filter_map(|id| {
             let grants = &engine.plan.attribute_grants;
             let index = engine.table.index(*id)?;
-            let attributes = attributes::of_node(grants, &engine.terms, &engine.table, index);
+            let is_wanted = |name: &str| name == FUNNEL || FunnelPorts::is_attribute(name);
+            let attributes =
+                attributes::of_node(grants, &engine.terms, &engine.table, index, is_wanted);
             let is_allowed = attributes.contains_key(FUNNEL);
             is_allowed.then(|| (*id, allowed_ports(&attributes)))
         });

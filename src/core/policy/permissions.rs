@@ -68,7 +68,8 @@ impl Permissions {
         let own = entries
             .find(|entry| entry.target.iter().any(is_any) || matcher.is_in(&entry.target))
             .map_or(&[][..], |attr| &attr.ip_pool);
-        let others = all.iter().filter(|pool| !own.contains(pool));
+        let excluded = BTreeSet::from_iter(own);
+        let others = all.difference(&excluded);
         (!all.is_empty()).then(|| AddressPools {
             own: own.iter().map(ToString::to_string).collect(),
             others: others.map(ToString::to_string).collect(),

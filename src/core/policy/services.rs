@@ -1,5 +1,6 @@
 //! Tailscale Services in the policy: the nodes that may host a service, and the rules that open it.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -10,10 +11,8 @@ use super::budget::RuleId;
 use super::document::{Document, Names};
 use super::funnel::IngressTags;
 use super::plan::{Caps, Connections, SourceNo};
-use super::selector::Selector;
-use crate::node_table::policy_users::PolicyUsers;
+use super::selector::{Autogroup, Selector};
 use crate::plan::term::TermNo;
-use crate::selector::owner::Owner;
 use crate::sets::address_set::AddressSet;
 
 /// Whether a node may host a service, and why.
@@ -35,12 +34,24 @@ pub enum HostApproval {
 
 impl HostApproval {
     pub(super) fn of(document: &Document, service: &Service, node: &Node) -> Self {
+        Self::decide(document, service, node, || {
+            let own = BTreeSet::from_iter(selectors_of(node));
+            approvers(document, service).any(|approver| own.contains(approver))
+        })
+    }
+
+    fn decide(
+        document: &Document,
+        service: &Service,
+        node: &Node,
+        is_automatic: impl Fn() -> bool,
+    ) -> Self {
         match service.decisions.get(&node.id) {
             _ if node.tags.is_empty() => Self::Untagged,
             _ if IngressTags::of(document).matches(node) => Self::Ingress,
             Some(true) => Self::Manual,
             Some(false) => Self::Refused,
-            None if approves(document, service, node) => Self::Automatic,
+            None if is_automatic() => Self::Automatic,
             None => Self::Pending,
         }
     }
@@ -65,16 +76,17 @@ impl HostApproval {
     }
 }
 
-fn approves(document: &Document, service: &Service, node: &Node) -> bool {
-    let owner = Owner::Tags(&node.tags);
-    let no_users = PolicyUsers::default();
-    let entries = document
-        .auto_approvers
-        .services
-        .iter()
-        .filter(|(key, _)| *key == service.name || service.tags.contains(key));
-    let mut approvers = entries.flat_map(|(_, approvers)| approvers);
-    approvers.any(|approver| owner.matches(&approver.selector, &document.names, &no_users))
+/// Returns the selectors of the nodes that `autoApprovers` lets host a service.
+fn approvers<'a>(document: &'a Document, service: &Service) -> impl Iterator<Item = &'a Selector> {
+    let keys = BTreeSet::from_iter(service.tags.iter().chain([&service.name]));
+    let entries =
+        document.auto_approvers.services.iter().filter(move |(key, _)| keys.contains(key));
+    entries.flat_map(|(_, approvers)| approvers).map(|approver| &approver.selector)
+}
+
+/// Returns the selectors that name a tagged node as an approver.
+fn selectors_of(node: &Node) -> impl Iterator<Item = Selector> {
+    node.tags.iter().cloned().map(Selector::Tag).chain([Selector::Auto(Autogroup::Tagged)])
 }
 
 /// A service with its hosts: the authorized nodes that advertise it and are approved.
@@ -95,12 +107,20 @@ impl HostedService {
         for node in nodes.filter(|node| node.is_authorized()) {
             for service in services.advertised_by(node.id) {
                 let found = all.binary_search_by_key(&&service.name, |hosted| &hosted.service.name);
-                if let Some(hosted) = found.ok().and_then(|found| all.get_mut(found))
-                    && HostApproval::of(document, service, node).is_approved()
-                {
+                if let Some(hosted) = found.ok().and_then(|found| all.get_mut(found)) {
                     hosted.hosts.push(node.id);
                 }
             }
+        }
+        for Self { service, hosts } in all.iter_mut().filter(|hosted| !hosted.hosts.is_empty()) {
+            let service: &Service = service;
+            let approvers = BTreeSet::from_iter(approvers(document, service));
+            hosts.retain(|id| {
+                state.node(*id).is_some_and(|node| {
+                    let is_automatic = || selectors_of(node).any(|own| approvers.contains(&own));
+                    HostApproval::decide(document, service, node, is_automatic).is_approved()
+                })
+            });
         }
         all
     }

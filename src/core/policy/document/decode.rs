@@ -8,6 +8,7 @@ use hydrascale_syntax::{PolicyError, PolicyErrors, Position};
 
 use super::{Document, Names, Text};
 use crate::attributes::ONE_ADDRESS;
+use crate::funnel::IngressTags;
 use crate::node_table::policy_users::PolicyUsers;
 
 /// Decoder that collects errors while it reads.
@@ -112,6 +113,7 @@ impl<'a> Decoder<'a> {
         }
         if let Some(value) = fields.get("nodeAttrs") {
             document.node_attrs = self.node_attrs(value);
+            document.ingress_tags = IngressTags::named_in(&document.node_attrs);
         }
         if let Some(value) = fields.get("tests") {
             document.tests = self.each(value, Self::test);
