@@ -1,7 +1,7 @@
 //! App connectors: nodes that resolve the domains of an application for their peers, and advertise
 //! routes to the addresses in the answers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddrV4;
 
 use hydrascale_policy::{APP_CONNECTORS, Application, Engine};
@@ -33,7 +33,7 @@ impl Connector {
             || !node.has_access(announced)
             || state.lock().locks_out(node)
             || engine.hides_ipv4(node.id)
-            || !applications(&engine.attributes(node.id)).any(|app| app.is_served_by(&node.tags))
+            || !engine.serves_application(node)
         {
             return None;
         }
@@ -45,6 +45,10 @@ impl Connector {
             availability: state.availability(node.id),
             region: state.routing_region(node.id),
         })
+    }
+
+    fn refuses(&self) -> bool {
+        self.availability == Availability::ShieldsUp
     }
 
     fn resolver(&self) -> Resolver {
@@ -113,30 +117,57 @@ impl Connectors {
         if self.0.is_empty() || self.contains(viewer) {
             return routes;
         }
-        let mut usable: Vec<&Connector> = self
-            .0
-            .iter()
-            .filter(|(id, _)| engine.may_query(viewer, **id))
-            .map(|(_, connector)| connector)
-            .collect();
-        let region = state.routing_region(viewer);
-        usable.sort_by_key(|connector| (connector.availability, connector.region != region));
-        let refuses = |connector: &Connector| connector.availability == Availability::ShieldsUp;
+        let queryable = engine.queryable(viewer, self.nodes());
+        let usable = queryable.iter().filter_map(|id| self.0.get(id));
+        let ranking = Ranking::new(usable.collect(), state.routing_region(viewer));
         for app in applications(&engine.attributes(viewer)) {
-            let serving = usable.iter().filter(|connector| app.is_served_by(&connector.tags));
-            // Without any resolver, the traffic of the application would bypass its connectors.
-            let all_refuse = serving.clone().all(|connector| refuses(connector));
-            let resolvers: Vec<_> = serving
-                .filter(|connector| all_refuse || !refuses(connector))
-                .take(RESOLVERS_MAX)
-                .map(|connector| connector.resolver())
-                .collect();
+            let resolvers = ranking.resolvers(&app);
             if !resolvers.is_empty() {
                 let suffixes = app.domains.iter().filter_map(|domain| suffix(domain));
                 routes.extend(suffixes.map(|suffix| (suffix, resolvers.clone())));
             }
         }
         routes
+    }
+}
+
+/// The connectors that one viewer may use.
+struct Ranking<'a> {
+    /// The best first.
+    connectors: Vec<&'a Connector>,
+    /// Positions of the best connectors of each tag, and of `*`.
+    best: BTreeMap<&'a str, Vec<usize>>,
+}
+
+impl<'a> Ranking<'a> {
+    fn new(mut connectors: Vec<&'a Connector>, region: Option<RegionId>) -> Self {
+        connectors.sort_by_key(|connector| {
+            (connector.refuses(), connector.availability, connector.region != region)
+        });
+        let mut best: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+        for (position, connector) in connectors.iter().copied().enumerate() {
+            for name in connector.tags.iter().map(String::as_str).chain(["*"]) {
+                let positions = best.entry(name).or_default();
+                if positions.len() < RESOLVERS_MAX {
+                    positions.push(position);
+                }
+            }
+        }
+        Self { connectors, best }
+    }
+
+    fn resolvers(&self, app: &Application) -> Vec<Resolver> {
+        let lists = app.connectors.iter().filter_map(|name| self.best.get(name.as_str()));
+        let positions = BTreeSet::from_iter(lists.flatten().copied());
+        let serving =
+            positions.iter().filter_map(|position| self.connectors.get(*position).copied());
+        // Without any resolver, the traffic of the application would bypass its connectors.
+        let all_refuse = serving.clone().all(Connector::refuses);
+        serving
+            .filter(|connector| all_refuse || !connector.refuses())
+            .take(RESOLVERS_MAX)
+            .map(Connector::resolver)
+            .collect()
     }
 }
 

@@ -27,7 +27,7 @@ pub struct Application {
     routes: Vec<String>,
     /// Tags of its connectors, or `*`.
     #[serde(alias = "Connectors")]
-    connectors: Vec<String>,
+    pub connectors: Vec<String>,
 }
 
 impl Application {

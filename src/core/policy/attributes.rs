@@ -5,11 +5,13 @@ pub(crate) mod known;
 pub(crate) mod peers;
 pub(crate) mod update;
 
+use std::collections::BTreeSet;
+
 use hydrascale_state::AttributeKind;
 use hydrascale_state::lock::LOCK_ATTRIBUTE;
 use hydrascale_types::tailcfg::{CapMap, needs_escape};
 
-use super::applications::APP_CONNECTORS;
+use super::applications::{APP_CONNECTORS, Application};
 use super::document::{Document, NodeAttr};
 use super::node_table::NodeTable;
 use super::selector::{Role, Selector};
@@ -89,10 +91,23 @@ pub(super) struct AttributeGrant {
     /// Terms whose nodes get the attributes; absent: all nodes.
     pub(super) targets: Option<Vec<TermNo>>,
     pub(super) attributes: CapMap,
+    /// Tags, or `*`, that the applications among the attributes name as their connectors.
+    connectors: BTreeSet<String>,
 }
 
 impl AttributeGrant {
-    fn applies_to(&self, terms: &ResolvedTerms, index: usize) -> bool {
+    pub(super) fn new(targets: Option<Vec<TermNo>>, attributes: CapMap) -> Self {
+        let applications = Application::all(attributes.get(APP_CONNECTORS).into_iter().flatten());
+        let connectors = applications.flat_map(|app| app.connectors).collect();
+        Self { targets, attributes, connectors }
+    }
+
+    /// Returns true if a node with these tags may be a connector of one of the applications.
+    pub(super) fn names_connector(&self, tags: &[String]) -> bool {
+        self.connectors.contains("*") || tags.iter().any(|tag| self.connectors.contains(tag))
+    }
+
+    pub(super) fn applies_to(&self, terms: &ResolvedTerms, index: usize) -> bool {
         let targets = self.targets.as_ref();
         targets.is_none_or(|targets| terms.any_match(targets, index))
     }

@@ -139,6 +139,12 @@ impl<'a> Candidates<'a> {
         self.charge_rules(self.delta.after.connectors.nodes().count());
         let [old, new] = [&self.delta.before, &self.delta.after]
             .map(|input| input.connectors.dns_routes(&input.state, &input.engine, viewer));
+        if !(self.delta.before.connectors.is_empty() && self.delta.after.connectors.is_empty()) {
+            // The routes come from a copy of all attributes.
+            for input in [&self.delta.before, &self.delta.after] {
+                self.meter.add(attribute_entries(&input.engine.attributes(viewer)) * ENTRY_STEPS);
+            }
+        }
         old != new
     }
 

@@ -47,3 +47,26 @@ fn only_permitted_nodes_send_queries_and_only_to_connectors_that_the_policy_name
     assert_eq!(change(connector).packet_filters, filters);
     assert!(change(bob).packet_filters.is_empty());
 }
+
+#[test]
+fn each_of_many_applications_gets_the_first_four_connectors_of_its_tags() {
+    let mut net = Netmaps::new();
+    let viewer = net.join(1, 1, "alice").unwrap();
+    let apps = Vec::from_iter((0..2000).map(|number| json!({"connectors": ["tag:b", "tag:a"], "domains": [format!("app{number}.example")]})));
+    let policy = json!({
+        "tagOwners": {"tag:a": [], "tag:b": [], "tag:c": []},
+        "nodeAttrs": [{"target": ["*"], "app": {"tailscale.com/app-connectors": apps}}],
+    });
+    for (device, tag) in (2..100).zip(["tag:a", "tag:b", "tag:c"].into_iter().cycle()) {
+        let id = net.join(device, device, "bob").unwrap();
+        net.tag(id, &[tag]);
+        net.report(id, HOSTINFO);
+    }
+    net.set_policy(&policy.to_string());
+    net.take_delta();
+    let map = full_map(&net.netmap_input(), &net.config, viewer, net.now, Encoding::Raw);
+    let routes = map.dns_config.unwrap().routes.unwrap();
+    let expected =
+        [2, 3, 5, 6].map(|host| json!({"Addr": format!("http://100.64.0.{host}:1/dns-query")}));
+    assert_eq!(json!(routes["app1999.example"]), json!(expected));
+}

@@ -3,16 +3,18 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_state::Node;
+use hydrascale_state::{AttributeKind, Node};
 use hydrascale_types::tailcfg::{FilterRule, NetPortRange, PortRange};
 use hydrascale_types::{NodeId, UserId};
 
 use super::Engine;
+use crate::applications::{APP_CONNECTORS, Application};
 use crate::plan::{Rule, Source, SourceFormat, Target};
 use crate::selector::Selector;
 use crate::selector::owner::Owner;
 use crate::selector::resolved_terms::named_users;
 use crate::sets::address_scope::filter_entries;
+use crate::sets::node_set::NodeSet;
 
 const DNS_PORT: u16 = 53;
 const TCP: u8 = 6;
@@ -46,12 +48,43 @@ impl Engine {
         &users ^ &other_users
     }
 
-    /// Returns true if `viewer` may send DNS queries to `connector`.
-    pub fn may_query(&self, viewer: NodeId, connector: NodeId) -> bool {
-        self.table.index(viewer).is_some_and(|viewer| {
-            let mut sources = self.dns_sources(connector);
-            sources.any(|source| self.terms.any_match(&source.terms, viewer))
-        })
+    /// Returns true if an application among the attributes of a node names it as a connector.
+    pub fn serves_application(&self, node: &Node) -> bool {
+        let Some(index) = self.table.index(node.id) else {
+            return false;
+        };
+        let mut own = node.attributes.of_kind(AttributeKind::Capability);
+        if let Some((_, values)) = own.find(|(name, _)| *name == APP_CONNECTORS) {
+            let mut applications = Application::all(values.as_array().into_iter().flatten());
+            return applications.any(|app| app.is_served_by(&node.tags));
+        }
+        let mut grants = self.plan.attribute_grants.iter();
+        grants
+            .any(|grant| grant.names_connector(&node.tags) && grant.applies_to(&self.terms, index))
+    }
+
+    /// Returns those of the connectors to which `viewer` may send DNS queries.
+    pub fn queryable(
+        &self,
+        viewer: NodeId,
+        connectors: impl Iterator<Item = NodeId>,
+    ) -> Vec<NodeId> {
+        let Some(viewer) = self.table.index(viewer) else {
+            return Vec::new();
+        };
+        let rules =
+            self.dns_rules().filter(|(source, _)| self.terms.any_match(&source.terms, viewer));
+        let mut terms = NodeSet::default();
+        for target in rules.flat_map(|(_, targets)| targets) {
+            match target {
+                Target::Any => return connectors.collect(),
+                Target::Term(term) => terms.insert(*term),
+            }
+        }
+        let reached = self.terms.matched_nodes(&Vec::from_iter(terms.iter()));
+        connectors
+            .filter(|id| self.table.index(*id).is_some_and(|index| reached.contains(index)))
+            .collect()
     }
 
     /// Returns the filter rule that admits these queries. They arrive at the peer API, where the
@@ -77,19 +110,26 @@ impl Engine {
 
     fn dns_sources(&self, connector: NodeId) -> impl Iterator<Item = &Source> {
         let index = self.table.index(connector);
-        self.plan.rules.iter().filter_map(move |rule| {
-            let (Rule::Ports { source, connections, targets }, Some(index)) = (rule, index) else {
-                return None;
-            };
-            let is_dns = |ports: &PortRange| (ports.first..=ports.last).contains(&DNS_PORT);
+        self.dns_rules().filter_map(move |(source, targets)| {
+            let index = index?;
             let is_connector = |target: &Target| match target {
                 Target::Any => true,
                 Target::Term(term) => self.terms.any_match(&[*term], index),
             };
+            targets.iter().any(is_connector).then_some(source)
+        })
+    }
+
+    /// Returns the sources and the destinations of the rules that open TCP port 53.
+    fn dns_rules(&self) -> impl Iterator<Item = (&Source, &[Target])> {
+        self.plan.rules.iter().filter_map(move |rule| {
+            let Rule::Ports { source, connections, targets } = rule else {
+                return None;
+            };
+            let is_dns = |ports: &PortRange| (ports.first..=ports.last).contains(&DNS_PORT);
             let admits = connections.protocol.is_none_or(|protocol| protocol == TCP)
-                && connections.ports.iter().any(is_dns)
-                && targets.iter().any(is_connector);
-            self.plan.sources.get(*source).filter(|_| admits)
+                && connections.ports.iter().any(is_dns);
+            admits.then_some((self.plan.sources.get(*source)?, &targets[..]))
         })
     }
 }

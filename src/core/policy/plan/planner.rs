@@ -405,12 +405,9 @@ fn attribute_grants(document: &Document, planner: &mut Planner<'_>) -> Vec<Attri
         let bare = entry.attr.iter().map(|name| (name.clone(), Vec::new()));
         let mut attributes: CapMap = bare.collect();
         attributes.extend(entry.app.clone());
-        all.push(AttributeGrant {
-            targets: Some(planner.terms_of_list(&entry.target)),
-            attributes,
-        });
+        all.push(AttributeGrant::new(Some(planner.terms_of_list(&entry.target)), attributes));
     }
-    all.push(AttributeGrant { targets: None, attributes: tailnet_attributes(document) });
+    all.push(AttributeGrant::new(None, tailnet_attributes(document)));
     all
 }
 
