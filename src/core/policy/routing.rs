@@ -1,12 +1,12 @@
 //! Routes of a peer that are sent to a viewer.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hydrascale_types::NodeId;
 use ipnet::IpNet;
 
 use super::node_table::NodeTable;
-use super::plan::ViaRouting;
+use super::plan::term::TermNo;
 use super::visibility::{Class, ClassInput};
 use crate::node_table::policy_node::PolicyNode;
 use crate::selector::resolved_terms::ResolvedTerms;
@@ -40,12 +40,14 @@ pub(super) fn routes_of(
     let available = primary.iter().chain(&other.exits).copied();
     let mut routes: BTreeSet<IpNet> =
         available.filter(|route| visible(route) && !via_routes.exclude.contains(route)).collect();
-    let included = via_routes.include.into_iter();
-    routes.extend(
-        included.filter(|route| primary.contains(route) || !via_routes.use_primary.contains(route)),
-    );
+    routes.extend(via_routes.include.difference(&via_routes.use_primary));
+    routes.extend(primary.iter().filter(|route| via_routes.use_primary.contains(*route)));
     // A viewer that advertises the same route still uses the primary for it.
-    let shared = primary.iter().filter(|route| own.subnets.contains(route));
+    let shared = primary.iter().filter(|route| {
+        !own.subnets.is_empty()
+            && route.prefix_len() > 0
+            && table.approved_routes.nodes_with(route).binary_search(&viewer).is_ok()
+    });
     routes.extend(shared);
     routes
 }
@@ -71,89 +73,107 @@ impl ViaRoutes {
             return via_routes;
         }
         let (terms, table) = (input.terms, input.table);
-        let concerns = |grant: &&ViaRouting| {
-            let source = input.plan.sources.get(grant.from);
-            source.is_some_and(|source| terms.any_match(&source.terms, viewer))
-        };
-        // Each remaining grant is tested against all routes of the peer.
-        let mut seen = BTreeSet::new();
-        let grants: Vec<&ViaRouting> = input
-            .plan
-            .via_routing
-            .iter()
-            .filter(concerns)
-            .filter(|grant| {
-                grant.is_internet || terms.each(&grant.dst).any(|dst| dst.concerns(peer))
-            })
-            .filter(|&grant| seen.insert((&grant.dst, &grant.via, grant.is_internet)))
-            .collect();
-        for grant in grants.iter().filter(|grant| !grant.via.is_empty()) {
-            let routes = matching_routes(grant, terms, table, other);
-            if !other.has_tag(&grant.via) {
-                via_routes.exclude.extend(routes);
+        let mut by_via = destinations_by_via(input, viewer, peer);
+        let no_tags: &[String] = &[];
+        let direct = by_via.remove(no_tags).unwrap_or_default();
+        if by_via.is_empty() {
+            return via_routes;
+        }
+        let mut elsewhere = Destinations::default();
+        for (via, destinations) in by_via {
+            if !other.has_tag(via) {
+                elsewhere.add(destinations.terms, destinations.is_internet);
                 continue;
             }
-            for route in routes {
+            let routes = destinations.routes(terms, table, other);
+            let routers = |route: &IpNet| {
                 // Clients choose among exit nodes themselves. One whose choice loses its default
                 // routes sends its traffic directly.
-                if route.prefix_len() == 0
-                    || selected_router(grant, table, &route, choose) == Some(other.id)
-                {
-                    via_routes.include.insert(route);
-                } else {
-                    via_routes.exclude.insert(route);
+                (route.prefix_len() > 0).then(|| table.approved_routes.nodes_with(route))
+            };
+            for alike in routes.chunk_by(|one, next| routers(one) == routers(next)) {
+                let candidates = alike.first().and_then(routers);
+                match candidates.is_none_or(|all| is_selected(other, via, all, table, choose)) {
+                    true => via_routes.include.extend(alike),
+                    false => via_routes.exclude.extend(alike),
                 }
             }
         }
-        for grant in grants.iter().filter(|grant| grant.via.is_empty()) {
-            for route in matching_routes(grant, terms, table, other) {
-                via_routes.exclude.remove(&route);
-                if route.prefix_len() > 0 && via_routes.include.contains(&route) {
-                    via_routes.use_primary.insert(route);
-                }
+        via_routes.exclude.extend(elsewhere.routes(terms, table, other));
+        for route in direct.routes(terms, table, other) {
+            via_routes.exclude.remove(&route);
+            if route.prefix_len() > 0 && via_routes.include.contains(&route) {
+                via_routes.use_primary.insert(route);
             }
         }
         via_routes
     }
 }
 
-/// Returns the routes of a router that lead to the destinations of a grant.
-fn matching_routes(
-    grant: &ViaRouting,
-    terms: &ResolvedTerms,
-    table: &NodeTable,
-    router: &PolicyNode,
-) -> Vec<IpNet> {
-    let leads = |route: &&IpNet| {
-        let number = table.approved_routes.number(route);
-        let mut dst = terms.each(&grant.dst);
-        number.is_some_and(|number| dst.any(|resolved| resolved.routes.contains(number)))
-    };
-    let subnets = router.subnets.iter().filter(leads);
-    let exits = router.exits.iter().filter(|_| grant.is_internet);
-    subnets.chain(exits).copied().collect()
+/// Destinations of several grants.
+#[derive(Default)]
+struct Destinations {
+    terms: BTreeSet<TermNo>,
+    is_internet: bool,
 }
 
-/// Returns the router that is used for a subnet route. Of the routers with a tag of the grant, it is the
-/// first with the best rank, or the choice among the healthiest.
-fn selected_router(
-    grant: &ViaRouting,
+impl Destinations {
+    fn add(&mut self, terms: impl IntoIterator<Item = TermNo>, is_internet: bool) {
+        self.terms.extend(terms);
+        self.is_internet |= is_internet;
+    }
+
+    /// Returns the routes of a router that lead to the destinations.
+    fn routes(&self, terms: &ResolvedTerms, table: &NodeTable, router: &PolicyNode) -> Vec<IpNet> {
+        let resolved = Vec::from_iter(self.terms.iter().filter_map(|term| terms.resolved(*term)));
+        let leads = |route: &&IpNet| {
+            let number = table.approved_routes.number(route);
+            number.is_some_and(|number| resolved.iter().any(|term| term.routes.contains(number)))
+        };
+        let subnets = router.subnets.iter().filter(leads);
+        let exits = router.exits.iter().filter(|_| self.is_internet);
+        subnets.chain(exits).copied().collect()
+    }
+}
+
+/// Returns the destinations of a viewer that can be behind a peer, by the `via` of their grants.
+fn destinations_by_via(
+    input: ClassInput<'_>,
+    viewer: usize,
+    peer: usize,
+) -> BTreeMap<&[String], Destinations> {
+    let (plan, terms) = (input.plan, input.terms);
+    let is_behind = |term: &TermNo| terms.resolved(*term).is_some_and(|dst| dst.concerns(peer));
+    let mut by_via: BTreeMap<&[String], Destinations> = BTreeMap::new();
+    for grant in &plan.via_routing {
+        let source = plan.sources.get(grant.from);
+        if (grant.is_internet || grant.dst.iter().any(is_behind))
+            && source.is_some_and(|source| terms.any_match(&source.terms, viewer))
+        {
+            let behind = grant.dst.iter().copied().filter(is_behind);
+            by_via.entry(&*grant.via).or_default().add(behind, grant.is_internet);
+        }
+    }
+    by_via
+}
+
+/// Returns true if a router is used for a subnet route that these nodes have. Of those with one of the
+/// tags, it is the first with the best rank, or the choice among the healthiest.
+fn is_selected(
+    router: &PolicyNode,
+    via: &[String],
+    indexes: &[usize],
     table: &NodeTable,
-    route: &IpNet,
     choose: Option<ChooseRouter<'_>>,
-) -> Option<NodeId> {
-    let nodes = table
-        .approved_routes
-        .nodes_with(route)
-        .iter()
-        .filter_map(|index| Some((*index, table.node(*index)?)));
-    let candidates = nodes.filter(|(_, node)| node.has_tag(&grant.via));
-    let (_, best) = candidates.clone().min_by_key(|(index, node)| (node.rank, *index))?;
+) -> bool {
+    let mut nodes = indexes.iter().filter_map(|index| table.node(*index));
     let Some(choose) = choose else {
-        return Some(best.id);
+        return !nodes
+            .any(|node| (node.rank, node.id) < (router.rank, router.id) && node.has_tag(via));
     };
-    let mut healthiest =
-        Vec::from_iter(candidates.filter(|(_, node)| node.rank.health() == best.rank.health()));
-    healthiest.sort_by_key(|(index, node)| (node.rank, *index));
-    choose(&Vec::from_iter(healthiest.iter().map(|(_, node)| node.id)))
+    let mut candidates = Vec::from_iter(nodes.filter(|node| node.has_tag(via)));
+    candidates.sort_by_key(|node| node.rank);
+    let best = candidates.first().map(|node| node.rank.health());
+    let healthiest = candidates.iter().filter(|node| Some(node.rank.health()) == best);
+    choose(&Vec::from_iter(healthiest.map(|node| node.id))) == Some(router.id)
 }

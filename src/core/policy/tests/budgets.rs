@@ -238,3 +238,23 @@ fn many_targets_of_an_attribute_are_not_searched_for_each_peer() {
     let engine = stored(&office, json!({"nodeAttrs": vec![entry; 5000]}));
     assert_eq!(Vec::from_iter((1..=last).filter(|id| engine.hides_ipv4(NodeId(*id)))), [2]);
 }
+
+#[test]
+fn a_router_is_chosen_once_for_many_routes_and_grants_with_via() {
+    let mut office = office();
+    office.nodes[0].subnets =
+        (0..=255).map(|number| format!("10.0.{number}.0/24").parse().unwrap()).collect();
+    add_nodes(&mut office, 1, 20);
+    let grants = Vec::from_iter((8..=16).map(|bits| {
+        let dst = format!("10.0.0.0/{bits}");
+        json!({"src": ["alice@"], "dst": [dst], "ip": ["*"], "via": ["tag:server"]})
+    }));
+    let engine = stored(&office, json!({"grants": grants}));
+    let choices = std::cell::Cell::new(0);
+    let choose = |routers: &[NodeId]| {
+        choices.set(choices.get() + 1);
+        routers.first().copied()
+    };
+    assert_eq!(engine.routes_choosing(NodeId(2), SERVER, &[], Some(&choose)).len(), 256);
+    assert_eq!(choices.get(), 1);
+}
