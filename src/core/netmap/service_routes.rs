@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use hydrascale_policy::Engine;
 use hydrascale_state::{Availability, Change, Service, State};
-use hydrascale_types::{NodeId, RegionId};
+use hydrascale_types::{Meter, NodeId, RegionId};
 use ipnet::IpNet;
 
 use super::NetmapInput;
@@ -16,6 +16,9 @@ use super::NetmapInput;
 /// Number of groups into which the viewers of a region are divided. All viewers of a group use the
 /// same hosts, so they can share their messages.
 const SLOTS: u64 = 64;
+
+/// Steps for finding a service and a viewer. Ranking one host is one step.
+const LOOKUP_STEPS: usize = 16;
 
 /// All that the choice of hosts and routers needs to know about a viewer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,7 +34,7 @@ pub struct Placement {
 pub(super) struct ServiceRoutes {
     /// Services that have such hosts, by name.
     services: BTreeMap<String, RoutedService>,
-    /// Names of the services by host.
+    /// Names of the services by host, sorted.
     by_host: BTreeMap<NodeId, Vec<String>>,
 }
 
@@ -90,7 +93,7 @@ impl ServiceRoutes {
     /// Returns true if some viewers may be routed to this node for this service.
     pub(super) fn serves(&self, id: NodeId, service: &Service) -> bool {
         let names = self.by_host.get(&id);
-        names.is_some_and(|names| names.contains(&service.name))
+        names.is_some_and(|names| names.binary_search(&service.name).is_ok())
     }
 
     /// Returns true if some viewers may be routed to this node.
@@ -205,8 +208,8 @@ impl NetmapInput {
     }
 
     /// Returns the viewers that get another route in a later input because a service has other
-    /// candidates or addresses.
-    pub(super) fn rerouted_viewers(&self, after: &Self) -> Vec<NodeId> {
+    /// candidates or addresses. Once the meter is exceeded, the remaining viewers of the hosts are included.
+    pub(super) fn rerouted_viewers(&self, after: &Self, meter: &Meter) -> Vec<NodeId> {
         if Arc::ptr_eq(&self.services, &after.services) {
             return Vec::new();
         }
@@ -224,12 +227,21 @@ impl NetmapInput {
         let mut usable_by_class = BTreeMap::new();
         let mut viewers = engine.viewers(&hosts);
         viewers.retain(|&viewer| {
+            if meter.is_exceeded() {
+                return true;
+            }
             let usable = usable_by_class.entry(engine.route_class(viewer)).or_insert_with(|| {
+                meter.add(changed.len() * LOOKUP_STEPS);
                 let names = changed.iter().copied();
                 Vec::from_iter(names.filter(|name| engine.may_use_service(viewer, name)))
             });
             let mut names = usable.iter();
-            names.any(|name| self.service_route(viewer, name) != after.service_route(viewer, name))
+            names.any(|name| {
+                for service in [old, new].into_iter().filter_map(|services| services.get(*name)) {
+                    meter.add(LOOKUP_STEPS + service.candidates.len());
+                }
+                self.service_route(viewer, name) != after.service_route(viewer, name)
+            })
         });
         viewers
     }

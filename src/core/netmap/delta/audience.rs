@@ -67,7 +67,7 @@ impl Delta {
         nodes.extend(self.change.nodes.keys());
         nodes.extend(self.nodes_of(&self.changed_accounts()));
         nodes.extend(self.nodes_of(&self.regrouped));
-        nodes.extend(self.before.rerouted_viewers(&self.after));
+        nodes.extend(self.before.rerouted_viewers(&self.after, meter));
         // The parts are sorted already, which the stable sort uses.
         nodes.sort();
         nodes.dedup();

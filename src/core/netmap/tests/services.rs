@@ -3,8 +3,8 @@
 use hydrascale_policy::check;
 use hydrascale_policy::explain::{Question, access_changes};
 use hydrascale_proto::state::v1 as pb;
-use hydrascale_types::NodeId;
 use hydrascale_types::tailcfg::MapResponse;
+use hydrascale_types::{Meter, NodeId};
 use serde_json::json;
 
 use crate::Encoding;
@@ -224,4 +224,17 @@ fn a_drained_host_is_routed_to_another_one() {
     net.advertise(HOSTS[0], "tcp:80", false);
     assert_eq!(host_of(&mut net, HOSTS[0]), Some(HOSTS[1]));
     assert_eq!(host_of(&mut net, HOSTS[1]), None);
+}
+
+#[test]
+fn viewers_beyond_the_budget_count_as_rerouted_without_a_comparison() {
+    let mut net = tailnet();
+    net.take_delta();
+    let before = net.netmap_input();
+    net.advertise(HOSTS[0], "tcp:80", false);
+    net.take_delta();
+    let [exact, limited] = [10_000, 0]
+        .map(|limit| before.rerouted_viewers(&net.netmap_input(), &Meter::new("steps", limit)));
+    assert_eq!(exact.len(), 4);
+    assert!(limited.len() >= 7 && exact.iter().all(|viewer| limited.contains(viewer)));
 }
