@@ -184,6 +184,21 @@ impl AddressSet {
         Self(left)
     }
 
+    /// Returns the addresses that are in both sets.
+    pub(crate) fn intersection(&self, other: &Self) -> Self {
+        let mut common = Vec::new();
+        for range in &self.0 {
+            let passed = other.0.partition_point(|part| part.is_before(range));
+            let parts = other.0.iter().skip(passed).take_while(|part| part.overlaps(range));
+            common.extend(parts.map(|part| Range {
+                first: part.first.max(range.first),
+                last: part.last.min(range.last),
+                ..*range
+            }));
+        }
+        Self(common)
+    }
+
     pub(crate) fn ranges(&self) -> impl ExactSizeIterator<Item = &Range> {
         self.0.iter()
     }
@@ -326,6 +341,17 @@ mod tests {
                 assert_eq!(is_in(one), one.overlaps(&IpNet::from(*address)));
             }
             assert_eq!(one.covers(other), other.minus(one).is_empty());
+        }
+    }
+
+    #[test]
+    fn a_small_intersection_does_not_keep_the_memory_of_a_large_set() {
+        let large =
+            AddressSet::of((0..=255).map(|number| format!("10.{number}.0.0/24").parse().unwrap()));
+        let small = AddressSet::parse_range("10.1.0.128-10.2.0.3").unwrap();
+        for common in [large.intersection(&small), small.intersection(&large)] {
+            assert_eq!(common.texts(), ["10.1.0.128/25", "10.2.0.0/30"]);
+            assert!(common.0.capacity() < 16);
         }
     }
 }

@@ -20,6 +20,8 @@ const ENTRIES_MAX: usize = 20_000;
 const RANGES_MAX: usize = 2_000_000;
 /// Maximum effort of all subtractions, in compared ranges: about a second.
 const EFFORT_MAX: usize = 20_000_000;
+/// Effort of copying a range several times, relative to comparing it.
+const COPY_EFFORT: usize = 16;
 /// Maximum number of parts into which a region is split.
 const PARTS_MAX: usize = 1000;
 
@@ -81,6 +83,9 @@ impl Entries {
                 return;
             }
             if parts.iter().any(|part| part.intersects(hole)) {
+                let split = parts.iter().filter(|part| part.intersects(hole));
+                self.effort +=
+                    COPY_EFFORT * split.map(|part| part.ranges() + hole.ranges()).sum::<usize>();
                 parts = parts.iter().flat_map(|part| part.minus(hole)).collect();
             }
             if parts.is_empty() {
@@ -107,7 +112,8 @@ impl Entries {
         let postures = hosts.shared_postures(rule.postures);
         for destination in &rule.dst {
             if !hosts.destinations.contains_key(&(destination.named.text, rule.via)) {
-                self.effort += hosts.steps();
+                // With `via`, the routes are collected and sorted again.
+                self.effort += hosts.steps() * if rule.via.is_empty() { 1 } else { 4 };
                 self.is_cut |= self.effort > EFFORT_MAX;
             }
             if self.is_cut || sources.is_empty() {
@@ -206,7 +212,7 @@ impl<'a> HostResolver<'a> {
         }
     }
 
-    /// Returns the effort of resolving a new selector, which copies all routes several times.
+    /// Returns the effort of resolving a new selector, which can copy all routes.
     fn steps(&self) -> usize {
         4 * self.table.approved_routes.routes.len()
     }
@@ -249,7 +255,7 @@ fn named_within(named: &RuleSelector<'_>, addresses: &AddressSet) -> AddressSet 
     if named.is_any() {
         return addresses.clone();
     }
-    addresses.minus(&addresses.minus(&named.scope.addresses))
+    named.scope.addresses.intersection(addresses)
 }
 
 /// Returns the addresses behind the routers with one of the tags; without tags, behind all routers.

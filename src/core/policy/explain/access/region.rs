@@ -50,7 +50,7 @@ impl Hosts {
 
     fn intersects(&self, other: &Self) -> bool {
         self.nodes.intersects(&other.nodes)
-            || self.addresses.minus(&other.addresses) != self.addresses
+            || self.addresses.ranges().any(|range| other.addresses.overlaps_range(range))
     }
 
     /// Returns the hosts that form a pair with another host of `others`.
@@ -116,7 +116,7 @@ impl Region {
         (self.owners == other.owners || [self.owners, other.owners].contains(&Owners::Any))
             && self.dst.intersects(&other.dst)
             && self.src.intersects(&other.src)
-            && self.services.minus(&other.services) != *self.services
+            && self.services.intersects(&other.services)
     }
 
     /// Returns disjoint regions with the connections that are not in `hole`.

@@ -42,6 +42,13 @@ impl Services {
         self.names.len() * NAME_RANGES + self.ports.values().map(Vec::len).sum::<usize>()
     }
 
+    pub(super) fn intersects(&self, other: &Self) -> bool {
+        !self.names.is_disjoint(&other.names)
+            || self.ports.iter().any(|(protocol, ports)| {
+                other.ports.get(protocol).is_some_and(|others| overlap(ports, others))
+            })
+    }
+
     /// Returns the ports as in the `ip` of a grant, followed by the names.
     pub(super) fn texts(&self) -> Vec<String> {
         let of = |protocol| self.ports.get(&protocol).map_or(&[][..], Vec::as_slice);
@@ -105,6 +112,13 @@ fn join(ports: &mut Ports) {
         }
         touches
     });
+}
+
+fn overlap(ports: &[(u16, u16)], others: &[(u16, u16)]) -> bool {
+    ports.iter().any(|&(first, last)| {
+        let passed = others.partition_point(|other| other.1 < first);
+        others.get(passed).is_some_and(|other| other.0 <= last)
+    })
 }
 
 fn minus(ports: &[(u16, u16)], holes: &[(u16, u16)]) -> Ports {
