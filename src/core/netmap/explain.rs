@@ -35,6 +35,8 @@ const PAIRS_MAX: usize = 256;
 const EFFORT_MAX: usize = 32_000_000;
 /// Effort of a node for one pair: it can be a peer, a router, and a source in a packet filter.
 const NODE_EFFORT: usize = 64;
+/// Effort of a route for one pair: several lookups, for each direction.
+const ROUTE_EFFORT: usize = 64;
 /// Number of bytes of a packet filter that are built in the time of one comparison.
 const FILTER_BYTES_PER_EFFORT: usize = 16;
 
@@ -86,7 +88,8 @@ fn answer_pairs(
     let filter_bytes = receivers.take(PAIRS_MAX).map(|id| engine.filter_bytes_max(id)).max();
     let effort = filter_bytes.unwrap_or(0) / FILTER_BYTES_PER_EFFORT
         + rulebook.comparisons()
-        + NODE_EFFORT * context.input.state.node_count();
+        + NODE_EFFORT * context.input.state.node_count()
+        + routing_effort(context.input, sources.iter().chain(destinations));
     // The first pair can be a node with itself.
     let tried = (EFFORT_MAX / effort.max(1)).clamp(2, PAIRS_MAX);
     let pairs = sources.iter().flat_map(|src| destinations.iter().map(move |dst| (src, dst)));
@@ -96,6 +99,19 @@ fn answer_pairs(
         Some(Answer::of(&way, finding, all == 1))
     });
     (answers.collect(), all.saturating_sub(tried))
+}
+
+/// Returns the effort of finding the routers for one pair. Only an end that is not a node needs them.
+fn routing_effort<'a>(input: &NetmapInput, mut ends: impl Iterator<Item = &'a Endpoint>) -> usize {
+    if ends.all(|end| end.node.is_some()) {
+        return 0;
+    }
+    let routes = input
+        .state
+        .nodes()
+        .map(|node| node.hostinfo.routable_ips.len() + node.approved_routes.len());
+    ROUTE_EFFORT * routes.sum::<usize>()
+        + input.engine.nodes_with_routes().count() * input.engine.rule_count()
 }
 
 fn summarize(

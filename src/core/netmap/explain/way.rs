@@ -1,7 +1,7 @@
 //! The nodes through which a connection leads, or would lead if nothing stood in its way.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use hydrascale_policy::explain::{Connection, Endpoint, Finding};
@@ -10,6 +10,10 @@ use ipnet::IpNet;
 
 use super::delivery::{Hop, Packet, forwards, reported_exit_node};
 use crate::node::NodeContext;
+
+/// Maximum number of routes to a source whose routers are tried as the sender to another router or
+/// to a service. Each try reads a whole netmap.
+const SENDERS_MAX: usize = 32;
 
 /// A route that a node advertises, or that is approved for it.
 #[derive(Clone, Copy)]
@@ -105,15 +109,23 @@ impl<'a> Way<'a> {
         let exit_node = sender.and_then(reported_exit_node).flatten();
         let mut offers = std::mem::take(&mut self.offers);
         offers.retain(|offer| sender.is_none_or(|sender| sender.id != offer.node.id));
+        let via = via_tags(finding);
+        let mut routed = BTreeSet::new();
+        for of_node in offers.chunk_by(|one, next| one.node.id == next.node.id) {
+            let routes =
+                of_node.first().map(|offer| self.routes_through(offer.node)).unwrap_or_default();
+            let used = of_node.iter().filter(|offer| self.is_among(offer, &routes));
+            routed.extend(used.map(|offer| (offer.node.id, offer.route)));
+        }
         offers.sort_by_cached_key(|offer| {
             let flaws = [
                 !offer.is_advertised,
-                !offer.fits_via(finding),
+                !offer.has_tag(via.as_ref()),
                 offer.is_exit(),
                 offer.is_exit() && exit_node != Some(offer.node.id),
                 !offer.is_approved,
-                !self.gets_route(offer),
-                !input.primary(offer.node.id).contains(&offer.route),
+                !routed.contains(&(offer.node.id, offer.route)),
+                input.primary(offer.node.id).binary_search(&offer.route).is_err(),
             ];
             let availability = input.state.availability(offer.node.id);
             (flaws, availability, Reverse(offer.route.prefix_len()))
@@ -123,13 +135,17 @@ impl<'a> Way<'a> {
 
     /// Returns true if the netmap of the sender has a route.
     pub(super) fn gets_route(&self, offer: &Offer<'_>) -> bool {
+        self.is_among(offer, &self.routes_through(offer.node))
+    }
+
+    fn routes_through(&self, router: &Node) -> BTreeSet<IpNet> {
         let input = self.context.input;
-        let router = offer.node.id;
-        self.sender.node().is_some_and(|sender| {
-            let routes = input.routes(sender.id, router);
-            let mut carried = input.state.carried_by(offer.route).into_iter();
-            input.engine.sees(sender.id, router) && carried.any(|route| routes.contains(&route))
-        })
+        let sender = self.sender.node().filter(|sender| input.engine.sees(sender.id, router.id));
+        sender.map(|sender| input.routes(sender.id, router.id)).unwrap_or_default()
+    }
+
+    fn is_among(&self, offer: &Offer<'_>, routes: &BTreeSet<IpNet>) -> bool {
+        self.context.input.state.carried_by(offer.route).iter().any(|route| routes.contains(route))
     }
 
     /// Sends a packet of each address family. Returns the peer that gets them.
@@ -228,10 +244,19 @@ impl<'a> Offer<'a> {
 
     /// Returns false if all rules that allow the connection have `via` with other tags.
     pub(super) fn fits_via(&self, finding: &Finding<'_>) -> bool {
-        let has_tag = |tags: &[String]| tags.iter().any(|tag| self.node.tags.contains(tag));
-        let mut rules = finding.allowing.iter();
-        finding.allowing.is_empty() || rules.any(|rule| rule.via.is_empty() || has_tag(rule.via))
+        self.has_tag(via_tags(finding).as_ref())
     }
+
+    fn has_tag(&self, via: Option<&BTreeSet<&String>>) -> bool {
+        via.is_none_or(|via| self.node.tags.iter().any(|tag| via.contains(tag)))
+    }
+}
+
+/// Returns the tags of which a router needs one; `None` if the rules accept any router.
+fn via_tags<'a>(finding: &Finding<'a>) -> Option<BTreeSet<&'a String>> {
+    let rules = &finding.allowing;
+    let is_required = !rules.is_empty() && rules.iter().all(|rule| !rule.via.is_empty());
+    is_required.then(|| rules.iter().flat_map(|rule| rule.via).collect())
 }
 
 /// Returns the routes that can carry an address, in the order of their nodes.
@@ -264,7 +289,8 @@ fn primary_offer<'a>(
     address: IpAddr,
     receiver: Carrier<'_>,
 ) -> Option<Offer<'a>> {
-    let is_accepted = |sender: &Node| {
+    let mut way_back = BTreeMap::new();
+    let mut is_accepted = |sender: &Node| {
         let receiver = match receiver {
             Carrier::Own(node) => Some(node),
             Carrier::Router(dst, _) => context.next_hop(sender, dst, None).map(|hop| hop.node),
@@ -273,19 +299,27 @@ fn primary_offer<'a>(
                 addresses.find_map(|dst| context.next_hop(sender, *dst, None)).map(|hop| hop.node)
             }
         };
-        let back = receiver.and_then(|node| context.next_hop(node, address, None));
-        back.is_some_and(|back| back.node.id == sender.id)
+        let back = receiver.and_then(|node| {
+            *way_back
+                .entry(node.id)
+                .or_insert_with(|| context.next_hop(node, address, None).map(|hop| hop.node.id))
+        });
+        back == Some(sender.id)
     };
-    let is_regional = context.input.state.routes_regionally();
-    let subnets = offers(context, address).into_iter();
-    subnets.filter(|offer| !offer.is_exit()).min_by_key(|offer| {
-        let is_primary = context.input.state.primary_router(offer.route) == Some(offer.node.id);
-        let flaws = [
-            is_regional && !is_accepted(offer.node),
-            !is_primary,
-            !offer.is_advertised,
-            !offer.is_approved,
-        ];
-        (flaws, Reverse(offer.route.prefix_len()))
-    })
+    let input = context.input;
+    let mut subnets = offers(context, address);
+    subnets.retain(|offer| !offer.is_exit());
+    subnets.sort_by_cached_key(|offer| {
+        let is_primary = input.state.primary_router(offer.route) == Some(offer.node.id);
+        ([!is_primary, !offer.is_advertised, !offer.is_approved], Reverse(offer.route.prefix_len()))
+    });
+    let best = subnets.first().copied();
+    if !input.state.routes_regionally() {
+        return best;
+    }
+    if subnets.len() > SENDERS_MAX && !matches!(receiver, Carrier::Own(_)) {
+        subnets.sort_by_key(|offer| input.primary(offer.node.id).is_empty());
+        subnets.truncate(SENDERS_MAX);
+    }
+    subnets.into_iter().find(|offer| is_accepted(offer.node)).or(best)
 }

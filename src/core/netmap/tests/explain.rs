@@ -208,6 +208,19 @@ fn pairs_and_lists_are_limited() {
     assert_eq!((answer.rules.len(), answer.more_rules), (5, 4));
 }
 
+#[test]
+fn many_routes_reduce_the_number_of_pairs_that_are_evaluated() {
+    let mut net = Netmaps::new();
+    for command in (1..=10).flat_map(|id| op::large_router(id, "bob", 3000)) {
+        net.ok(command);
+    }
+    for device in 11..=30 {
+        net.join(device, device, "alice").unwrap();
+    }
+    net.take_delta();
+    assert!(ask(&net, "alice@", "10.11.0.1").unwrap().unjudged_pairs > 0);
+}
+
 /// Returns a tailnet in which alice may reach these destinations.
 fn allowing(dst: &[&str]) -> Case {
     let grant: Value = json!({"src": ["alice@"], "dst": dst, "ip": ["*"]});
