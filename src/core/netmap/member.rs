@@ -1,18 +1,21 @@
 //! The tailnet as one user sees it: nothing here is beyond the netmaps of the user's nodes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hydrascale_policy::Difference;
 use hydrascale_state::{Change, Node, Service, State};
-use hydrascale_types::{Timestamp, UserId};
+use hydrascale_types::{Meter, Timestamp, UserId};
 
 use crate::NetmapInput;
+
+/// Maximum size of the packet filters that are compared for one access request.
+const COMPARED_BYTES_MAX: u64 = 256 << 20;
 
 impl NetmapInput {
     /// Returns the nodes to which a node of a user may connect, without the user's own, by name.
     pub fn nodes_reached_by(&self, user: UserId, now: Timestamp) -> Vec<&Node> {
-        let ids = self.sources(user, now).flat_map(|source| self.engine.destinations(source.id));
-        let nodes = ids.filter_map(|id| self.state.node(id));
+        let ids = self.engine.destinations(self.sources(user, now).map(|source| source.id));
+        let nodes = ids.into_iter().filter_map(|id| self.state.node(id));
         let lock = self.state.lock();
         let others = nodes.filter(|node| node.user_id != Some(user) && !lock.locks_out(node));
         let by_name = BTreeMap::from_iter(others.map(|node| (&node.given_name, &**node)));
@@ -23,7 +26,9 @@ impl NetmapInput {
     pub fn services_reached_by(&self, user: UserId, now: Timestamp) -> Vec<&Service> {
         let services =
             self.sources(user, now).flat_map(|source| self.engine.services_known_to(source.id));
-        let by_name = BTreeMap::from_iter(services.map(|service| (&service.name, service)));
+        // Unlike `collect`, `extend` does not hold all duplicates in memory.
+        let mut by_name = BTreeMap::new();
+        by_name.extend(services.map(|service| (&service.name, service)));
         by_name.into_values().collect()
     }
 
@@ -43,15 +48,20 @@ impl NetmapInput {
         let follow = |state: State| self.engine.follow(&state, &change);
         let [with, without] =
             [true, false].map(|has_access| follow(self.state.assuming_access(request, has_access)));
-        let own = Vec::from_iter(self.state.nodes_by_user(user.id).map(|node| node.id));
+        let own = BTreeSet::from_iter(self.state.nodes_by_user(user.id).map(|node| node.id));
         let difference = Difference::of(&without, &with);
-        let mut staying = own.iter().flat_map(|id| without.peers(*id));
+        let mut staying = BTreeSet::from_iter(without.viewers(&own)).into_iter();
+        let meter = Meter::new("compared_bytes", COMPARED_BYTES_MAX);
+        let may_differ = |peer| {
+            meter.add(with.filter_bytes_max(peer).saturating_add(with.rule_count()));
+            meter.is_exceeded() || with.filter(peer) != without.filter(peer)
+        };
         // Nothing is known about a node that the user adds later.
         own.is_empty()
             || staying.any(|peer| {
                 !own.contains(&peer)
                     && difference.may_change_filter(&with, peer)
-                    && with.filter(peer) != without.filter(peer)
+                    && may_differ(peer)
             })
     }
 }

@@ -258,3 +258,25 @@ fn a_router_is_chosen_once_for_many_routes_and_grants_with_via() {
     assert_eq!(engine.routes_choosing(NodeId(2), SERVER, &[], Some(&choose)).len(), 256);
     assert_eq!(choices.get(), 1);
 }
+
+#[test]
+fn the_destinations_of_many_nodes_are_listed_once() {
+    let mut office = office();
+    let last = add_nodes(&mut office, 3, 5000);
+    let grant = json!({"src": ["mallory@"], "dst": ["tag:server"], "ip": ["22"]});
+    let engine = stored(&office, json!({"grants": [grant]}));
+    assert_eq!(engine.destinations((3..=last).map(NodeId)), [SERVER]);
+}
+
+#[test]
+fn a_node_that_fails_many_postures_lists_only_the_first() {
+    let names = Vec::from_iter((0..100).map(|number| format!("posture:p{number}")));
+    let postures =
+        Map::from_iter(names.iter().map(|name| (name.clone(), json!(["node:os == 'linux'"]))));
+    let grants =
+        Vec::from_iter(names.iter().map(
+            |name| json!({"src": ["alice@"], "srcPosture": [name], "dst": ["*"], "ip": ["22"]}),
+        ));
+    let engine = stored(&office(), json!({"postures": postures, "grants": grants}));
+    assert_eq!(engine.failed_postures(NodeId(2)).len(), 8);
+}
