@@ -246,7 +246,7 @@ fn is_router(link: &ViaLink, index: usize, input: ClassInput<'_>) -> bool {
     let node = input.table.node(index);
     node.is_some_and(|node| {
         let mut targets = input.terms.each(&link.targets);
-        node.has_tag(&link.via) && targets.any(|target| leads_to(input.table, node, target))
+        node.has_tag(&link.via) && targets.any(|target| leads_to(index, node, target))
     })
 }
 
@@ -291,9 +291,6 @@ fn add_via_routes(
 }
 
 /// Returns true if a router's routes lead to a destination.
-fn leads_to(table: &NodeTable, node: &PolicyNode, target: &ResolvedTerm) -> bool {
-    let subnets = node.subnets.iter();
-    let mut numbers = subnets.filter_map(|route| table.approved_routes.number(route));
-    numbers.any(|number| target.routes.contains(number))
-        || (!node.exits.is_empty() && target.scope.is_internet)
+fn leads_to(index: usize, node: &PolicyNode, target: &ResolvedTerm) -> bool {
+    target.is_behind(index) || (!node.exits.is_empty() && target.scope.is_internet)
 }

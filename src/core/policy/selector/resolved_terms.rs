@@ -56,6 +56,11 @@ impl ResolvedTerm {
         self.matches(index) || self.routers.contains(index)
     }
 
+    /// Returns true if the node has one of [`Self::routes`] as a subnet route.
+    pub(crate) fn is_behind(&self, index: usize) -> bool {
+        !self.routes.is_empty() && self.routers.contains(index)
+    }
+
     /// Returns the nodes that the term names, directly or by address.
     pub(crate) fn matched_nodes(&self) -> impl Iterator<Item = &NodeSet> {
         [&self.scope.nodes, &self.by_address].into_iter()
