@@ -9,13 +9,17 @@ use hydrascale_types::UserId;
 
 use crate::NetmapInput;
 
+/// Maximum number of users whose profiles are compared for one delta. Each comparison reads the members
+/// of all groups that have a profile.
+const COMPARED_USERS_MAX: usize = 256;
+
 /// Returns the profiles of a node, the one that takes precedence first.
 pub fn profiles_of<'a>(state: &'a State, engine: &Engine, node: &Node) -> Vec<&'a DnsProfile> {
     let profiles = state.dns_profiles().iter();
     profiles.filter(|profile| engine.is_member(node, &profile.target)).collect()
 }
 
-/// Returns the users whose nodes have other profiles because they are in other groups.
+/// Returns the users whose nodes may have other profiles because they are in other groups.
 pub(crate) fn regrouped_users(
     before: &NetmapInput,
     after: &NetmapInput,
@@ -28,6 +32,9 @@ pub(crate) fn regrouped_users(
     let mut users = state.indexed_users().renamed_since(before.state.indexed_users());
     for profile in state.dns_profiles().iter().filter(|_| change.policy) {
         users.extend(before.engine.changed_members(&after.engine, &profile.target));
+    }
+    if users.len() > COMPARED_USERS_MAX {
+        return users;
     }
     users.retain(|user| {
         let node = state.nodes_by_user(*user).find(|node| !node.is_tagged());
