@@ -97,7 +97,7 @@ impl RouteApprover {
             self.permissions = Some(automatic_approvals(&self.cluster, &state).await);
         }
         loop {
-            let proposals = self.next_proposals();
+            let proposals = self.next_proposals().await;
             if proposals.is_empty() {
                 return;
             }
@@ -110,7 +110,7 @@ impl RouteApprover {
         }
     }
 
-    fn next_proposals(&mut self) -> Vec<(NodeId, Op)> {
+    async fn next_proposals(&mut self) -> Vec<(NodeId, Op)> {
         let state = self.cluster.state();
         let mut proposals = Vec::new();
         while proposals.len() < IN_FLIGHT_MAX
@@ -122,6 +122,8 @@ impl RouteApprover {
                 .zip(permissions)
                 .and_then(|(node, permissions)| next_command(&state, permissions, node));
             proposals.extend(proposal.map(|op| (id, op)));
+            // One node can read the whole policy, and thousands can be due.
+            tokio::task::coop::consume_budget().await;
         }
         proposals
     }
