@@ -17,7 +17,6 @@ use tokio::sync::MutexGuard;
 use tokio::time::{Instant, sleep_until};
 
 use super::error::{self, ApiError};
-use super::limits::ResponseBudget;
 use super::state::ApiState;
 
 /// Pause after an expensive request of a tailnet, as a multiple of its duration, and its maximum. The
@@ -76,7 +75,7 @@ impl ApiState {
             additional: Some(Arc::new(additional)),
             clock: self.clock.clone(),
             limits: Arc::clone(&self.limits),
-            response_budget: Some(ResponseBudget::default()),
+            response_budget: Some(self.limits.response_budget(id)),
             ..own
         }
     }

@@ -60,6 +60,7 @@ use self::credential::{AcceptsOauth, Credential};
 use self::error::{ApiError, ErrorKind};
 pub use self::front::{OpenRoutes, with_additional_tailnets};
 pub use self::limits::ApiLimits;
+use self::limits::Recipient;
 use self::routes::Routes;
 pub use self::state::{Access, ApiState};
 pub use self::v1::cluster::cluster_report;
@@ -195,8 +196,8 @@ async fn serve(
     let caller = Box::pin(caller.with_owned_tags(&api.cluster, &attempt.state_for([]))).await;
     let (parts, body) = request.into_parts();
     api.record_visit(route, &parts.extensions).await;
-    let is_read = parts.method.is_safe();
     let request = Request::from_parts(parts, body);
+    let recipient = Recipient::of(&request);
     let handle = |request| authorize::run(api, &attempt, &caller, route, request, next);
     let run = Box::pin(async {
         let _turn = api.wait_for_turn(route).await;
@@ -204,10 +205,7 @@ async fn serve(
     });
     let response =
         api.limits.run(&api.limited_at(route, &caller.name), route.is_expensive, run).await;
-    match &api.response_budget {
-        Some(budget) => api.limits.charge(budget, is_read, response),
-        None => response,
-    }
+    api.charge(recipient, response)
 }
 
 /// Responds to a request whose caller could not be identified.

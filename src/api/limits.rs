@@ -1,6 +1,8 @@
 //! Limits that result in status 429. With valid credentials, each caller has separate limits, so
-//! that no caller can lock out another. Only the budget for large responses is shared, by the
-//! callers of an additional tailnet.
+//! that no caller can lock out another. The callers of an additional tailnet share one budget for
+//! [`responses`].
+
+mod responses;
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -18,6 +20,7 @@ use hydrascale_net::client_address::ClientAddress;
 use hydrascale_net::metrics::CounterBy;
 use hydrascale_state::State;
 use hydrascale_state::secret::SecretText;
+use hydrascale_types::TailnetId;
 use hyper::body::Frame;
 use parking_lot::Mutex;
 use prometheus_client::encoding::EncodeLabelValue;
@@ -26,6 +29,8 @@ use prometheus_client::registry::Registry;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
+use self::responses::{Charge, RESPONSE_BYTES_MAX};
+pub(super) use self::responses::{Recipient, ResponseBudget};
 use super::error::{ApiError, ErrorKind};
 
 /// Maximum number of unfinished requests of a caller, each of which holds a body in memory.
@@ -41,10 +46,6 @@ const UNKNOWN_CREDENTIALS: Quota = Quota::per_second(NonZeroU32::new(10).expect(
     .allow_burst(NonZeroU32::new(200).expect("not zero"));
 /// Maximum number of sources with a rate of their own; further ones share one.
 const SOURCES_MAX: usize = 4096;
-/// Maximum size of the unread responses of an additional tailnet: a dozen lists of 10,000 nodes.
-const RESPONSE_BYTES_MAX: u32 = 128 << 20;
-/// Size up to which a response is always sent. The limits on connections bound these.
-const SMALL_RESPONSE_BYTES: u32 = 64 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
 enum Limit {
@@ -52,16 +53,6 @@ enum Limit {
     ExpensiveRequests,
     UnknownCredentials,
     ResponseBytes,
-}
-
-/// Bytes that the large responses of a tailnet may occupy until they are sent. Clones share them.
-#[derive(Clone)]
-pub(super) struct ResponseBudget(Arc<Semaphore>);
-
-impl Default for ResponseBudget {
-    fn default() -> Self {
-        Self(Arc::new(Semaphore::new(RESPONSE_BYTES_MAX as usize)))
-    }
 }
 
 struct Slots {
@@ -74,7 +65,7 @@ pub(super) struct Admission {
     _slots: Arc<Slots>,
     _request: OwnedSemaphorePermit,
     _expensive: Option<OwnedSemaphorePermit>,
-    response_bytes: OnceLock<OwnedSemaphorePermit>,
+    response_bytes: OnceLock<Charge>,
 }
 
 tokio::task_local! {
@@ -88,19 +79,32 @@ impl Admission {
         ADMISSION.try_with(Arc::clone).ok()
     }
 
-    /// Returns `bytes`, which now keep this admission. hyper drops a body as soon as it has queued
-    /// the last frame, so only the bytes live until they are sent.
+    /// Returns `bytes`, which now keep this admission.
     pub(super) fn attach(self: &Arc<Self>, bytes: Bytes) -> Bytes {
-        Bytes::from_owner(AdmittedBytes { bytes, _admission: Arc::clone(self) })
+        Bytes::from_owner(GuardedBytes { bytes, _guard: Arc::clone(self) })
     }
 }
 
-struct AdmittedBytes {
-    bytes: Bytes,
-    _admission: Arc<Admission>,
+/// Keeps `guard` until the response is sent. hyper drops a body as soon as it has queued the last
+/// frame, so only the bytes live that long.
+fn keep_until_sent<T: Send + Sync + 'static>(mut response: Response, guard: Arc<T>) -> Response {
+    // `map_frame` hides the length.
+    if let Some(length) = response.body().size_hint().exact() {
+        response.headers_mut().insert(CONTENT_LENGTH, length.into());
+    }
+    let attach = move |frame: Frame<Bytes>| {
+        frame
+            .map_data(|bytes| Bytes::from_owner(GuardedBytes { bytes, _guard: Arc::clone(&guard) }))
+    };
+    response.map(|body| Body::new(body.map_frame(attach)))
 }
 
-impl AsRef<[u8]> for AdmittedBytes {
+struct GuardedBytes<T> {
+    bytes: Bytes,
+    _guard: Arc<T>,
+}
+
+impl<T> AsRef<[u8]> for GuardedBytes<T> {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
@@ -109,6 +113,7 @@ impl AsRef<[u8]> for AdmittedBytes {
 /// Limits of the APIs of a replica.
 pub struct ApiLimits {
     callers: Mutex<HashMap<String, Weak<Slots>>>,
+    response_budgets: Mutex<HashMap<TailnetId, Weak<Semaphore>>>,
     sources: DefaultKeyedRateLimiter<Option<IpAddr>>,
     metrics: ApiMetrics,
 }
@@ -126,6 +131,7 @@ impl Default for ApiLimits {
     fn default() -> Self {
         Self {
             callers: Mutex::default(),
+            response_budgets: Mutex::default(),
             sources: RateLimiter::keyed(UNKNOWN_CREDENTIALS),
             metrics: ApiMetrics::default(),
         }
@@ -155,43 +161,8 @@ impl ApiLimits {
             Err(error) => return error.into_response(),
         };
         let mut response = ADMISSION.scope(Arc::clone(&admission), request).await;
-        // `map_frame` hides the length.
-        if let Some(length) = response.body().size_hint().exact() {
-            response.headers_mut().insert(CONTENT_LENGTH, length.into());
-        }
         response.extensions_mut().insert(Arc::clone(&admission));
-        let attach = move |frame: Frame<Bytes>| frame.map_data(|bytes| admission.attach(bytes));
-        response.map(|body| Body::new(body.map_frame(attach)))
-    }
-
-    /// Charges a response of [`Self::run`] to `budget` until its bytes are freed, or replaces it with
-    /// an error. A stream of unknown length is free, because it is produced as the client reads.
-    pub(super) fn charge(
-        &self,
-        budget: &ResponseBudget,
-        is_read: bool,
-        response: Response,
-    ) -> Response {
-        let header = response.headers().get(CONTENT_LENGTH);
-        let length = header.and_then(|value| value.to_str().ok()?.parse::<u64>().ok()).unwrap_or(0);
-        // A response of any size fits, and leaves room for others.
-        let bytes = u32::try_from(length).unwrap_or(u32::MAX).min(RESPONSE_BYTES_MAX / 2);
-        if bytes <= SMALL_RESPONSE_BYTES {
-            return response;
-        }
-        let Ok(permit) = Arc::clone(&budget.0).try_acquire_many_owned(bytes) else {
-            let error = self.refuse(Limit::ResponseBytes);
-            if is_read {
-                return error.into_response();
-            }
-            let status = response.status();
-            let detail = format!("the request ended with status {status}, but {error}");
-            return ApiError::new(ErrorKind::OutcomeUnknown, detail).into_response();
-        };
-        if let Some(admission) = response.extensions().get::<Arc<Admission>>() {
-            admission.response_bytes.get_or_init(|| permit);
-        }
-        response
+        keep_until_sent(response, admission)
     }
 
     async fn admit(&self, caller: &str, is_expensive: bool) -> Result<Admission, ApiError> {
@@ -271,39 +242,5 @@ impl ApiLimits {
             }
         };
         ApiError::new(ErrorKind::TooManyRequests, detail)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::future::ready;
-
-    use axum::http::StatusCode;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn unread_responses_of_many_keys_do_not_pin_unbounded_memory() {
-        let limits = &ApiLimits::default();
-        let budget = &ResponseBudget::default();
-        let zeros = &Bytes::from(vec![0_u8; 200 << 20]);
-        let send = move |key: &'static str, is_read: bool, length: usize| async move {
-            let handler = ready(zeros.slice(..length).into_response());
-            limits.charge(budget, is_read, limits.run(key, false, handler).await)
-        };
-        let export = send("a", true, 200 << 20).await;
-        assert_eq!(export.status(), StatusCode::OK);
-        // Like hyper, keep the frame and drop the body.
-        let mut body = send("b", true, 64 << 20).await.into_body();
-        let queued = body.frame().await.unwrap().unwrap();
-        drop(body);
-
-        assert_eq!(send("c", true, 1 << 20).await.status(), StatusCode::TOO_MANY_REQUESTS);
-        assert_eq!(send("c", false, 1 << 20).await.status(), StatusCode::GATEWAY_TIMEOUT);
-        assert_eq!(send("c", false, 1000).await.status(), StatusCode::OK);
-        assert_eq!(limits.metrics.hits.get(Limit::ResponseBytes), 2);
-
-        drop(queued);
-        assert_eq!(send("c", true, 1 << 20).await.status(), StatusCode::OK);
     }
 }

@@ -167,7 +167,10 @@ impl TailnetServices {
         };
         let scim = scim::router(url, self.scim_providers.clone(), cluster, &shared.scim_metrics);
         let mut api_routes = hydrascale_api::router(api.clone());
-        let mut other_routes = self.sso.extend(pages).merge(console.router()).merge(scim);
+        let mut other_routes = api
+            .limit_responses(self.sso.extend(pages))
+            .merge(console.router())
+            .merge(api.limit_responses(scim));
         if cluster.is_first() {
             api_routes = own_threads::of_first(api_routes, cluster, &shared.client_runtime);
             other_routes = own_threads::of_pages(other_routes, &shared.client_runtime);
