@@ -385,6 +385,7 @@ impl Registration {
     async fn wait(&self, auth_id: AuthId) -> Result<RegisterResponse, Reply> {
         let control = &self.session.control;
         let waiter = control.logins().subscribe(auth_id.as_str());
+        let mut was_pending = false;
         loop {
             let mut decided = pin!(waiter.decided());
             // From here on no decision is missed, because the state is read afterwards.
@@ -405,9 +406,10 @@ impl Registration {
                     Some(node) if node.machine_key == self.session.peer.machine_key => {
                         Ok(answer::authorized(&state, node))
                     }
-                    Some(_) | None => self.renew_login(&state, &auth_id).await,
+                    Some(_) | None => self.renew_login(&state, &auth_id, was_pending).await,
                 };
             }
+            was_pending = true;
             self.session.wait_for_login(decided).await?;
         }
     }

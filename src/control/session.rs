@@ -80,7 +80,7 @@ impl Deref for Session {
 pub(super) struct Shared {
     pub(super) peer: Peer,
     /// Context of the first tailnet, which knows all others.
-    first: Control,
+    pub(super) first: Control,
     pub(super) start: SessionStart,
     /// True once this replica has applied everything that was committed before the session.
     has_caught_up: AtomicBool,

@@ -3,7 +3,7 @@
 
 use hydrascale_state::State;
 use hydrascale_state::secret::AuthId;
-use hydrascale_tailnets::{LoginOrigin, has_issued};
+use hydrascale_tailnets::{EndedLogin, LoginOrigin};
 use hydrascale_types::tailcfg::RegisterResponse;
 
 use super::{Registration, answer};
@@ -31,8 +31,15 @@ impl Registration {
         &self,
         state: &State,
         ended: &AuthId,
+        was_pending: bool,
     ) -> Result<RegisterResponse, Reply> {
-        if !state.is_first() && !has_issued(state, ended) {
+        let login = EndedLogin {
+            id: ended,
+            machine: self.session.peer.machine_key,
+            old_key: self.request.old_node_key,
+            was_pending,
+        };
+        if !login.may_renew(state, &self.session.first.cluster().state()) {
             return Err(self.refuse_removed());
         }
         self.begin(false).await

@@ -21,7 +21,7 @@ use imbl::OrdMap;
 
 pub use self::apply::{Applied, Changes};
 use self::index::Index;
-pub use self::login_origin::{KeyRotation, LoginOrigin, has_issued, new_auth_id};
+pub use self::login_origin::{EndedLogin, KeyRotation, LoginOrigin, has_issued, new_auth_id};
 use self::removed::Remains;
 pub use self::routing::{CallerRoute, DeviceRoute, NoRoute};
 pub use self::rows::{DecodedRow, Loader};

@@ -86,3 +86,30 @@ pub fn has_issued(state: &State, id: &AuthId) -> bool {
         .and_then(|digits| u64::from_str_radix(digits.get(..16)?, 16).ok())
         .is_some_and(|random| new_auth_id(state, random) == *id)
 }
+
+/// Ended login for which a client still waits.
+#[derive(Clone, Copy, Debug)]
+pub struct EndedLogin<'a> {
+    /// ID in the login's URL.
+    pub id: &'a AuthId,
+    /// Machine key of the client.
+    pub machine: MachineKey,
+    /// Node key that the login was to replace.
+    pub old_key: Option<NodeKey>,
+    /// True if the request has seen the login pending in the tailnet.
+    pub was_pending: bool,
+}
+
+impl EndedLogin<'_> {
+    /// Returns true if the tailnet with `state` may replace the login with a new one.
+    ///
+    /// The IDs of 0.1.0 have no tag, and that version also gave logins to removed devices. Such a
+    /// login is safe if it is for a node of this tailnet, or if no name can have changed its owner.
+    pub fn may_renew(&self, state: &State, first: &State) -> bool {
+        let node = self.old_key.and_then(|key| state.node_by_node_key(&key));
+        state.is_first()
+            || has_issued(state, self.id)
+            || node.is_some_and(|node| node.machine_key == self.machine)
+            || self.was_pending && first.has_all_created_tailnets()
+    }
+}

@@ -1,6 +1,7 @@
 use hydrascale_proto::state::v1::command::Op;
 mod releases;
 mod removal;
+mod renewal;
 mod stored;
 mod work;
 

@@ -91,6 +91,13 @@ impl State {
         !self.is_first() || self.tailnet().is_some_and(|tailnet| tailnet.last_tailnet_id != 0)
     }
 
+    /// Returns true if every additional tailnet that was ever created still exists. It is false after
+    /// a restore, which skips IDs. Only the first tailnet knows this.
+    pub fn has_all_created_tailnets(&self) -> bool {
+        let last_id = TailnetId::FIRST.0 + self.additional_tailnets.rows.len() as u64;
+        self.tailnet().is_some_and(|tailnet| tailnet.last_tailnet_id <= last_id)
+    }
+
     pub(crate) fn index_tailnet_entry(
         &mut self,
         id: &TailnetId,
