@@ -79,7 +79,7 @@ pub fn is_service_name(name: &str) -> bool {
 pub struct Services {
     pub(super) rows: OrdMap<String, Arc<Service>>,
     pub(super) reports: OrdMap<NodeId, Arc<ReportServices>>,
-    /// First home regions of the online nodes that have another one by now.
+    /// First home regions of the nodes that have another one by now.
     pub(super) regions: OrdMap<NodeId, ServiceRegion>,
     /// Index of the names of the services by address.
     pub(super) by_address: OrdMap<IpAddr, String>,

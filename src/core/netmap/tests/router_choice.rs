@@ -101,6 +101,22 @@ fn a_new_home_moves_a_client_unless_its_relay_is_out_of_service() {
 }
 
 #[test]
+fn a_router_that_reconnects_while_its_relay_is_down_does_not_lose_its_region() {
+    let mut sites = Sites::new("");
+    sites.set_regional(true);
+    let [_, at_c] = [A, C].map(|region| sites.add_router(region));
+    sites.net.stop_replica(3);
+    sites.net.ok(op::report_home(at_c.0, B));
+    sites.net.disconnect(at_c);
+    sites.net.tick_after(MINUTE_MS);
+    assert!(!sites.net.state.is_online(at_c));
+    sites.net.ok(op::report_home(at_c.0, A));
+    sites.net.connect(at_c, 1);
+    sites.net.tick_after(MINUTE_MS);
+    assert_eq!(sites.routers()[2], at_c);
+}
+
+#[test]
 fn a_false_home_gains_nothing_without_approval_or_against_via_or_a_priority() {
     let mut sites = Sites::new(VIA);
     sites.set_regional(true);

@@ -320,7 +320,7 @@ impl<'a> Txn<'a> {
     }
 
     pub(crate) fn delete_map_stream(&mut self, id: NodeId) {
-        self.delete_service_region(id);
+        self.release_service_region(id);
         self.delete::<MapStream>(id);
     }
 

@@ -203,7 +203,8 @@ impl Txn<'_> {
     fn follow_home(&mut self, old: &Node, new: &Node) {
         let kept = self.state.services.region_of(old).filter(|region| {
             Some(*region) != new.home_derp
-                && self.state.is_online(new.id)
+                && (self.state.is_online(new.id)
+                    || self.state.services.regions.contains_key(&new.id))
                 && self.state.is_region_out_of_service(*region)
         });
         match kept {
@@ -212,8 +213,16 @@ impl Txn<'_> {
         }
     }
 
-    /// Deletes the first home region of a node that goes offline.
-    pub(crate) fn delete_service_region(&mut self, id: NodeId) {
+    /// Deletes the first home region of a node that goes offline. With regional routing, the node
+    /// keeps a region whose relay is still out of service, because it could not return there.
+    pub(crate) fn release_service_region(&mut self, id: NodeId) {
+        let kept = self.state.services.regions.get(&id).filter(|_| self.state.routes_regionally());
+        if kept.is_none_or(|row| !self.state.is_region_out_of_service(row.region)) {
+            self.delete_service_region(id);
+        }
+    }
+
+    fn delete_service_region(&mut self, id: NodeId) {
         if self.state.services.regions.contains_key(&id) {
             self.delete::<ServiceRegion>(id);
         }

@@ -68,7 +68,7 @@ impl Codec for Service {
     }
 }
 
-/// First home region of an online node that has moved to another region.
+/// First home region of a node that has moved to another region.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ServiceRegion {
     pub(crate) node_id: NodeId,
