@@ -71,7 +71,7 @@ async fn packets_reach_clients_of_another_relay_both_ways() {
 }
 
 /// Admits the key of seed N to the tailnet N / 10.
-struct ByTens;
+pub(super) struct ByTens;
 
 impl Admission for ByTens {
     fn admit(&self, _: NodeKey, _: IpAddr) -> BoxFuture<'_, Verdict> {

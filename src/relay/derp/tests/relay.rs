@@ -1,7 +1,7 @@
 //! Tests of a relay from the perspective of its clients.
 
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use hydrascale_budget::{Budget, Limits};
 use hydrascale_config::telemetry::testing::Exports;
@@ -11,6 +11,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 use super::client::key;
+use super::mesh::ByTens;
 use super::*;
 use crate::derp::{CertificateSource, DenyReason, RelayConfig, RelayTls};
 
@@ -78,6 +79,24 @@ async fn strangers_with_websockets_cannot_fill_the_memory() {
     first.send_client_info(br#"{"version":2}"#).await;
     first.expect_server_info().await;
     TestClient::websocket(&relay, 1).await;
+}
+
+#[tokio::test]
+async fn a_tailnet_that_fills_the_relay_loses_its_newest_connection_to_another_one() {
+    let relay = TestRelay::start_with(allow, |config| {
+        limit(config, 4, 2);
+        config.admission = Arc::new(ByTens);
+    });
+    let mut kept = [relay.client(20).await, relay.client(21).await];
+    let mut newest = relay.client(22).await;
+    let mut of_first = relay.client(10).await;
+
+    let mut neighbour = relay.client(30).await;
+    newest.expect_end().await;
+    relay.wait_for("the eviction", |relay| relay.stats().clients == 4).await;
+    for client in kept.iter_mut().chain([&mut of_first, &mut neighbour]) {
+        client.sync().await;
+    }
 }
 
 fn limit(config: &mut RelayConfig, connections: usize, anonymous: usize) {
