@@ -3,9 +3,11 @@
 mod administrators;
 pub(crate) mod commands;
 mod connections;
+mod escapes;
 mod go_client;
 mod import;
 mod isolation;
+mod lagging;
 mod life_cycle;
 mod logins;
 mod relay;
@@ -49,5 +51,14 @@ pub(crate) fn group() -> Group {
         .release(scenarios! {
             LIMIT, &[Program::Server, Program::Haproxy, Program::TailscaleOldest];
             "a removed device with the oldest client is offered to no other tailnet" => removed::oldest_client,
+        })
+        .release(scenarios! {
+            LIMIT, &[Program::Server];
+            "a lagging replica does not treat a token for one tailnet as an operator" => lagging::token_is_no_operator,
+            "the escape sequences in a webhook URL do not reach the operator's terminal" => escapes::webhook_url,
+        })
+        .release(scenarios! {
+            LIMIT, &[Program::Server, Program::Haproxy, Program::Tailscale, Program::Chromium, Program::NodePackages];
+            "a tailnet learns neither the account nor the address of a refused stranger" => logins::refused_stranger,
         })
 }

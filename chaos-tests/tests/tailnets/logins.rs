@@ -1,15 +1,20 @@
 //! Choice of the tailnet by a system policy, and single sign-on in an additional tailnet.
 
+use std::time::Duration;
+
 use anyhow::{Context as _, Result, ensure};
-use hydrascale_kit::Context;
 use hydrascale_kit::balancer::Balancer;
 use hydrascale_kit::clients::{ClientOptions, Tailscaled};
 use hydrascale_kit::cluster::Cluster;
 use hydrascale_kit::program::Program;
 use hydrascale_kit::sso::Sso;
+use hydrascale_kit::{Context, wait};
 use serde_json::json;
 
 use super::commands::{approve, check_refused, create_tailnet, names, run, start_single, text};
+
+/// A replica stores the records without an actor once a minute.
+const RECORD_LIMIT: Duration = Duration::from_secs(90);
 
 pub(super) async fn required_tailnet(context: Context) -> Result<()> {
     let (cluster, _balancer) = start_single(&context).await?;
@@ -83,4 +88,33 @@ async fn check_only_user(cluster: &Cluster, tailnet: &str, role: &str) -> Result
     ensure!(with_role[0].to_string().contains("carol"), "{users}");
     ensure!(text(&with_role[0]["role"])? == role, "{users}");
     Ok(())
+}
+
+pub(super) async fn refused_stranger(context: Context) -> Result<()> {
+    let mut sso = Sso::start(&context, "").await?;
+    sso.tailnet.administer("tailnets create acme").await?;
+    sso.tailnet.administer("tailnets sso set acme --users carol@example.com").await?;
+    let options = ClientOptions {
+        control_url: format!("{}/t/acme", Balancer::url()),
+        ..sso.tailnet.client("bait")
+    };
+    let bait = Tailscaled::start(Program::Tailscale, &options).await?;
+    let link = bait.begin_login("").await?;
+    sso.browser.sign_in(&link, "dave").await?.expect(403, "not allowed")?;
+    check_anonymous_refusal(&sso.tailnet.cluster).await
+}
+
+/// Checks that the audit log of `acme` has the refusal of `dave`, but not his account or address.
+async fn check_anonymous_refusal(cluster: &Cluster) -> Result<()> {
+    wait::until_ok("an anonymous record of the refusal", RECORD_LIMIT, async || {
+        let log = run(cluster, "audit list --tailnet acme").await?;
+        ensure!(!log.to_string().contains("dave"), "{log}");
+        let mut records = log.as_array().into_iter().flatten();
+        let refusal = records
+            .find(|record| record.to_string().contains("not allowed in this tailnet"))
+            .with_context(|| format!("no refusal in {log}"))?;
+        ensure!(refusal["source"].as_str().is_none_or(str::is_empty), "{refusal}");
+        Ok(())
+    })
+    .await
 }
