@@ -188,6 +188,7 @@ impl Txn<'_> {
         if self.state.tailnet.is_none() && Phase::of(op) != Phase::Always {
             return Err(refuse(RefusalCode::Precondition, reason::tailnet_not_initialised()));
         }
+        self.finish_pending_target(op);
         self.call_metered(op)
     }
 

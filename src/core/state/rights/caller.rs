@@ -33,6 +33,8 @@ pub(crate) struct Caller {
 impl Txn<'_> {
     /// Runs an operation within the authority of its caller.
     pub(crate) fn dispatch_as(&mut self, caller: &v1::Caller, actor: &str, op: &Op) -> OpResult {
+        // The checks below must see a pending revocation as an earlier decision.
+        self.finish_pending_target(op);
         let before = self.state.clone();
         let mut caller = self.identify(caller, actor)?;
         let right = Right::of(op, self.ctx.level);

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{PendingNode, PendingNodesRow, Refusal};
 use hydrascale_types::{MachineKey, NodeId, Timestamp};
 
@@ -144,6 +145,27 @@ impl Txn<'_> {
             .filter_map(|node| self.state.pending_change(node.id).cloned())
             .take(NODES_PER_LOGIN_MAX)
             .collect();
+        self.finish_changes(changes);
+    }
+
+    /// Changes the pending node that an operation decides about, so that the later decision wins.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "few commands give a node something")]
+    pub(crate) fn finish_pending_target(&mut self, op: &Op) {
+        let node_id = match op {
+            Op::ApproveNode(op) => op.node_id,
+            Op::DecideServiceHost(op) => op.node_id,
+            Op::MoveNode(op) => op.node_id,
+            Op::SetApprovedRoutes(op) => op.node_id,
+            Op::SetNodeAttributes(op) => op.node_id,
+            Op::SetNodeExpiry(op) => op.node_id,
+            Op::SetNodeTags(op) => op.node_id,
+            _ => return,
+        };
+        let change = self.state.pending_change(NodeId(node_id)).cloned();
+        self.finish_changes(change);
+    }
+
+    fn finish_changes(&mut self, changes: impl IntoIterator<Item = PendingNode>) {
         let caller = self.caller.take();
         for change in changes {
             self.count_routes(NodeId(change.node_id));

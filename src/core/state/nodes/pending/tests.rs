@@ -203,3 +203,21 @@ fn failed_probes_of_many_large_routers_take_several_rounds() {
         assert_eq!(net.0.failing_routers().count(), failing);
     }
 }
+
+#[test]
+fn a_pending_withdrawal_does_not_undo_a_later_approval() {
+    let mut net = Routers::new(1, 4);
+    net.apply(op::api_key(1, None, &["devices:core", "user:1"]));
+    let ctx = ApplyContext { index: 100, now: START, level: LEVEL_0_2 };
+    let mut txn = Txn::new(net.0.clone(), &ctx);
+    txn.work.spend_all();
+    txn.revoke_entities(&[Entity::Approval(NodeId(1), crate::Approval::Device)]).unwrap();
+    net.0 = txn.finish().0;
+    assert!(net.0.node(NodeId(1)).unwrap().is_pending);
+
+    let limited = net.apply(op::with_key(1, v1::ApproveNode { node_id: 1 }));
+    assert_eq!(refusal(&limited).0, v1::RefusalCode::Forbidden);
+    net.apply(v1::ApproveNode { node_id: 1 });
+    net.finish();
+    assert_eq!(net.with_access(), [1, 2]);
+}
