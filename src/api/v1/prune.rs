@@ -76,7 +76,8 @@ async fn prune(mut call: Call, _: Path<0>, body: PruneRequest) -> ApiResult<Prun
     };
     call.propose(op).await?;
     let after = call.newest_state();
-    ids.retain(|id| before.node(NodeId(*id)).is_some() && after.node(NodeId(*id)).is_none());
+    let is_deleted = |id: NodeId| after.node(id).is_none() || after.awaits_deletion(id);
+    ids.retain(|id| before.node(NodeId(*id)).is_some() && is_deleted(NodeId(*id)));
     let deleted = ids.into_iter().map(IdText::from).collect();
     Ok(PruneResponse { deleted })
 }

@@ -39,7 +39,7 @@ impl State {
     }
 
     /// Returns true if the node is revoked, and a later entry deletes it.
-    pub(crate) fn awaits_deletion(&self, id: NodeId) -> bool {
+    pub fn awaits_deletion(&self, id: NodeId) -> bool {
         self.pending_change(id)
             .is_some_and(|node| node.revoked.contains(&Entity::Node(id).to_string()))
     }

@@ -31,6 +31,17 @@ impl Routers {
         self.0.apply(&ctx, &Command { op: Some(op) }).unwrap()
     }
 
+    /// Applies an operation, and returns its steps, including those of its elections.
+    fn steps(&mut self, now: Timestamp, op: impl Into<Op>) -> u64 {
+        let ctx = ApplyContext { index: 100, now, level: LEVEL_0_2 };
+        let mut txn = Txn::new(self.0.clone(), &ctx);
+        let result = txn.run_step("", |txn| txn.dispatch(&op.into()));
+        assert!(matches!(result, v1::outcome::Result::Done(_)), "{result:?}");
+        let steps = txn.work.usage();
+        self.0 = txn.finish().0;
+        steps
+    }
+
     fn restart(&mut self) {
         let loaded = State::load(self.0.rows()).unwrap();
         assert!(loaded == self.0);
@@ -220,4 +231,21 @@ fn a_pending_withdrawal_does_not_undo_a_later_approval() {
     net.apply(v1::ApproveNode { node_id: 1 });
     net.finish();
     assert_eq!(net.with_access(), [1, 2]);
+}
+
+#[test]
+fn pruning_many_large_routers_takes_several_entries() {
+    let mut net = Routers::new(40, 1024);
+    let prune = v1::PruneNodes {
+        node_ids: (1..=40).collect(),
+        not_seen_ms: Some(86_400_000),
+        trusts_last_seen: true,
+        ..Default::default()
+    };
+    let steps = net.steps(START.saturating_add(2 * crate::PRUNE_AFTER_MIN), prune);
+    assert!(steps < 900_000, "{steps}");
+    assert!(net.0.awaits_deletion(NodeId(40)));
+    assert_eq!(net.with_access(), [41]);
+    net.finish();
+    assert_eq!(net.0.node_count(), 1);
 }

@@ -11,7 +11,7 @@ use super::continues;
 use crate::apply::result::{OpResult, done, invalid};
 use crate::apply::txn::Txn;
 use crate::audit::describe_deletion;
-use crate::{PRUNE_AFTER_MIN, PRUNED_MAX, PruneRule, reason};
+use crate::{Entity, PRUNE_AFTER_MIN, PRUNED_MAX, PruneRule, reason};
 
 /// Maximum number of observed periods. Without the oldest, nodes are only pruned later.
 const PERIODS_MAX: usize = 128;
@@ -47,6 +47,8 @@ impl Txn<'_> {
                 continue;
             };
             match rule.caller {
+                Some(_) if self.state.awaits_deletion(id) => continue,
+                Some(_) if self.work.is_spent() => self.revoke_entities(&[Entity::Node(id)])?,
                 Some(_) => self.delete_node_row(&node),
                 None => self.delete_inactive(id),
             }
