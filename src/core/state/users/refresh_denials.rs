@@ -55,6 +55,8 @@ impl Txn<'_> {
         let Some(mut row) = self.state.refresh_token(id).cloned() else {
             return;
         };
+        let owned = BTreeSet::from_iter(self.state.nodes_by_user(id).map(|node| node.id));
+        row.ended_keys.extend(self.cancel_restorations(&owned));
         let now = self.now();
         let valid = self.state.nodes_by_user(id).filter(|node| !node.is_expired(now));
         let nodes = Vec::from_iter(valid.cloned());
@@ -77,6 +79,7 @@ impl Txn<'_> {
         if !node.expired_on_request && !node.is_pending {
             return;
         }
+        self.cancel_restorations(&BTreeSet::from([node.id]));
         // The node may have had another owner when its key was expired.
         self.work.add(self.state.refresh_tokens.len());
         for row in self.state.refresh_tokens.clone().values() {
@@ -98,15 +101,14 @@ impl Txn<'_> {
         let pending_ids = BTreeSet::from_iter(pending.map(|node| node.id));
         let ended_ids = BTreeSet::from_iter(row.ended_keys.iter().map(|key| NodeId(key.node_id)));
         self.cancel_pending_expiries(&(&pending_ids & &ended_ids));
-        for key in std::mem::take(&mut row.ended_keys) {
-            if let Ok(node) = self.existing_node(NodeId(key.node_id))
-                && node.user_id == Some(id)
-                && node.expires_at == Some(Timestamp::from_unix_ms(key.ended_at_ms))
-            {
-                let expires_at = key.former_expiry_ms.map(Timestamp::from_unix_ms);
-                self.put_node(Node { expires_at, expired_on_request: false, ..node });
-            }
-        }
+        let mut keys = std::mem::take(&mut row.ended_keys);
+        keys.retain(|key| {
+            self.state.node(NodeId(key.node_id)).is_some_and(|node| {
+                node.user_id == Some(id)
+                    && node.expires_at == Some(Timestamp::from_unix_ms(key.ended_at_ms))
+            })
+        });
+        self.restore_keys(keys);
         self.put(row);
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{PendingNode, PendingNodesRow, Refusal};
+use hydrascale_proto::state::v1::{EndedNodeKey, PendingNode, PendingNodesRow, Refusal};
 use hydrascale_types::{MachineKey, NodeId, Timestamp};
 
 use super::BLOCK_NODES;
@@ -31,22 +31,49 @@ impl Txn<'_> {
         self.defer(ids.iter().map(unchanged).collect());
     }
 
+    /// Undoes the expiry of node keys.
+    pub(crate) fn restore_keys(&mut self, keys: Vec<EndedNodeKey>) {
+        self.change_or_defer(keys.into_iter().map(|key| PendingNode {
+            node_id: key.node_id,
+            restored_key: Some(key),
+            ..PendingNode::default()
+        }));
+    }
+
     /// Cancels the expiry of those nodes that are still waiting for it.
     pub(crate) fn cancel_pending_expiries(&mut self, ids: &BTreeSet<NodeId>) {
+        self.edit_pending(ids, |node| node.expired_at_ms = None);
+    }
+
+    /// Cancels the pending restorations of these nodes, and returns their keys.
+    pub(crate) fn cancel_restorations(&mut self, ids: &BTreeSet<NodeId>) -> Vec<EndedNodeKey> {
+        let mut keys = Vec::new();
+        self.edit_pending(ids, |node| keys.extend(node.restored_key.take()));
+        keys
+    }
+
+    fn edit_pending(&mut self, ids: &BTreeSet<NodeId>, mut edit: impl FnMut(&mut PendingNode)) {
         for block in BTreeSet::from_iter(ids.iter().map(|id| id.0 / BLOCK_NODES)) {
             let Some(row) = self.state.pending_nodes.get(&block) else { continue };
             let mut nodes = row.nodes.clone();
             for node in nodes.iter_mut().filter(|node| ids.contains(&NodeId(node.node_id))) {
-                node.expired_at_ms = None;
+                edit(node);
             }
-            self.put(PendingNodesRow { block, nodes });
+            if nodes != row.nodes {
+                self.put(PendingNodesRow { block, nodes });
+            }
         }
     }
 
     fn change_nodes(&mut self, ids: Vec<NodeId>, expired_at_ms: Option<i64>) {
+        let change =
+            |id: NodeId| PendingNode { node_id: id.0, expired_at_ms, ..PendingNode::default() };
+        self.change_or_defer(ids.into_iter().map(change));
+    }
+
+    fn change_or_defer(&mut self, changes: impl Iterator<Item = PendingNode>) {
         let mut deferred = Vec::new();
-        for id in ids {
-            let change = PendingNode { node_id: id.0, expired_at_ms, revoked: Vec::new() };
+        for change in changes {
             if self.work.is_spent() {
                 deferred.push(change);
             } else {
@@ -70,7 +97,7 @@ impl Txn<'_> {
                 deferred.push(PendingNode {
                     node_id: id.0,
                     revoked: vec![entity.to_string()],
-                    expired_at_ms: None,
+                    ..PendingNode::default()
                 });
             } else {
                 self.revoke_entity(entity)?;
@@ -103,6 +130,7 @@ impl Txn<'_> {
                 .entry(node_id)
                 .or_insert_with(|| PendingNode { node_id, ..PendingNode::default() });
             pending.expired_at_ms = change.expired_at_ms.or(pending.expired_at_ms);
+            pending.restored_key = change.restored_key.or(pending.restored_key);
             for entity in change.revoked {
                 if let Err(position) = pending.revoked.binary_search(&entity) {
                     pending.revoked.insert(position, entity);
@@ -193,6 +221,12 @@ impl Txn<'_> {
             let _ = self.revoke_entity(&entity);
         }
         let Ok(mut node) = self.existing_node(NodeId(change.node_id)) else { return };
+        if let Some(key) = &change.restored_key
+            && node.expires_at == Some(Timestamp::from_unix_ms(key.ended_at_ms))
+        {
+            node.expires_at = key.former_expiry_ms.map(Timestamp::from_unix_ms);
+            node.expired_on_request = false;
+        }
         if let Some(ms) = change.expired_at_ms
             && !node.is_expired(self.now())
         {

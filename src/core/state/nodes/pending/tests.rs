@@ -74,6 +74,17 @@ fn assert_small(applied: &Applied) {
     assert!(bytes < 2_000_000, "one entry wrote {bytes} bytes");
 }
 
+fn routers_of_provider_user() -> (Routers, UserId) {
+    let mut tailnet = Tailnet::new();
+    let user = tailnet.sign_in("ann", v1::UserRole::Member);
+    tailnet.ok(auth_key("ann", user.0));
+    let mut net = Routers(tailnet.state);
+    for op in (1..=30).flat_map(|id| large_router(id, "ann", 1024)) {
+        assert!(!is_refused(&net.apply(op)));
+    }
+    (net, user)
+}
+
 fn revoke_key_of_alice() -> v1::RevokeStolen {
     v1::RevokeStolen { credential: "auth-key:1".to_owned(), with_nodes: true }
 }
@@ -120,13 +131,7 @@ fn a_user_who_is_restored_halfway_gets_all_nodes_back() {
 
 #[test]
 fn node_keys_do_not_expire_after_the_provider_has_accepted_their_user_again() {
-    let mut tailnet = Tailnet::new();
-    let user = tailnet.sign_in("ann", v1::UserRole::Member);
-    tailnet.ok(auth_key("ann", user.0));
-    let mut net = Routers(tailnet.state);
-    for op in (1..=30).flat_map(|id| large_router(id, "ann", 1024)) {
-        assert!(!is_refused(&net.apply(op)));
-    }
+    let (mut net, user) = routers_of_provider_user();
     let read = net.0.refresh_token(user).cloned();
     let refresh = |answer| v1::RefreshUser { read: read.clone(), answer: Some(answer) };
     net.apply(refresh(Answer::Denial(v1::RefreshDenial::Token.into())));
@@ -248,4 +253,22 @@ fn pruning_many_large_routers_takes_several_entries() {
     assert_eq!(net.with_access(), [41]);
     net.finish();
     assert_eq!(net.0.node_count(), 1);
+}
+
+#[test]
+fn restoring_the_keys_of_many_large_routers_takes_several_entries() {
+    let (mut net, user) = routers_of_provider_user();
+    let read = net.0.refresh_token(user).cloned();
+    let refresh = |answer| v1::RefreshUser { read: read.clone(), answer: Some(answer) };
+    net.apply(refresh(Answer::Denial(v1::RefreshDenial::Token.into())));
+    net.finish();
+
+    let provider_id = net.0.user(user).unwrap().provider_id.clone();
+    let profile = Answer::Profile(v1::SyncUser { provider_id, ..Default::default() });
+    let steps = net.steps(START, refresh(profile));
+    assert!(steps < 900_000, "{steps}");
+    assert!(net.0.node(NodeId(30)).unwrap().is_pending);
+    net.apply(op::set_expiry(30, Some(START.unix_ms())));
+    net.finish();
+    assert_eq!(net.with_access(), (1..30).collect::<Vec<u64>>());
 }
