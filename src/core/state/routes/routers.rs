@@ -28,6 +28,8 @@ pub const ROUTER_PRIORITY: &str = "router-priority";
 /// Time for which a router must work after a failure before it takes routes from a healthy one.
 /// It spans ten probes, and the restarts of a service that crashes in a loop.
 const FAILBACK_DELAY: Duration = Duration::from_mins(1);
+/// Number of routers of a subnet that every election compares. A site usually has two or three.
+const CANDIDATES: usize = 16;
 
 /// Parses the values of the attribute [`ROUTER_PRIORITY`]: a list with one number.
 pub fn parse_router_priority(values: &Value) -> Option<u16> {
@@ -140,7 +142,14 @@ impl State {
     fn has_failback(&self, prefix: IpNet) -> bool {
         let preferred = &self.index.with_router_priority;
         self.routes_regionally()
-            || !preferred.is_empty() && self.routers_of(prefix).any(|id| preferred.contains(&id))
+            || !preferred.is_empty()
+                && (self.is_crowded(prefix)
+                    || self.routers_of(prefix).any(|id| preferred.contains(&id)))
+    }
+
+    /// Returns true if the subnet has too many routers to look at all of them after each change.
+    fn is_crowded(&self, prefix: IpNet) -> bool {
+        self.index.routers_by_subnet.get(prefix).nth(CANDIDATES).is_some()
     }
 
     /// Returns what a node offers to its peers in vain because its shields are up, such as "a subnet

@@ -272,3 +272,18 @@ fn restoring_the_keys_of_many_large_routers_takes_several_entries() {
     net.finish();
     assert_eq!(net.with_access(), (1..30).collect::<Vec<u64>>());
 }
+
+#[test]
+fn an_election_does_not_compare_all_routers_of_all_subnets() {
+    let mut net = Routers::new(79, 1024);
+    net.apply(op::replica_up(1, 1));
+    net.apply(op::open_stream(70, 1, 1));
+    let ctx = ApplyContext { index: 100, now: START, level: LEVEL_0_2 };
+    let mut txn = Txn::new(net.0.clone(), &ctx);
+    txn.announce_routes(NodeId(1));
+    txn.elect_primaries(&net.0);
+    assert!(txn.work.usage() < 65_000, "{}", txn.work.usage());
+    for subnet in net.0.subnets() {
+        assert_eq!(txn.state.primary_router(subnet), Some(NodeId(70)));
+    }
+}

@@ -7,11 +7,14 @@ use hydrascale_proto::state::v1::{RouterRow, SetRouterHealth};
 use hydrascale_types::{NodeId, Timestamp};
 use ipnet::IpNet;
 
-use super::Primary;
+use super::{CANDIDATES, Primary};
 use crate::apply::result::{OpResult, done};
 use crate::apply::txn::Txn;
 use crate::apply::work::ITEM_STEPS;
 use crate::{NodeChange, Replica, State};
+
+/// Number of routers beyond the [`CANDIDATES`] of each subnet that one election compares.
+const SCANNED_MAX: usize = 32_768;
 
 /// Results of [`State::has_failback`], which all routers of a subnet share.
 type Failbacks = BTreeMap<IpNet, bool>;
@@ -120,31 +123,42 @@ impl Txn<'_> {
     /// Keeps the current primary unless another router has a better health or priority.
     pub(super) fn elect(&mut self, subnets: BTreeSet<IpNet>, before: &State) {
         let mut ranks = BTreeMap::new();
-        let mut last_inputs = None;
-        let mut routers = Vec::new();
-        let mut current = None;
-        let mut elected = None;
+        let mut scans_left = if self.ctx.level >= LEVEL_0_2 { SCANNED_MAX } else { usize::MAX };
+        let mut last_elected = None;
+        let mut has_unknown_primary = false;
         for prefix in subnets {
-            // The subnets of one site have the same routers, and share an election.
-            let indexed =
-                |state: &State| Vec::from_iter(state.index.routers_by_subnet.get(prefix).copied());
-            let stored = before.primaries.get(&prefix).map(|primary| primary.node_id);
-            let inputs = Some((stored, indexed(before), indexed(&self.state)));
-            if inputs != last_inputs {
-                last_inputs = inputs;
-                current = before.primary_router(prefix);
-                routers = Vec::from_iter(self.state.routers_of(prefix));
-                elected = routers.iter().copied().min_by_key(|id| {
-                    let rank = *ranks.entry(*id).or_insert_with(|| self.state.router_rank(*id));
-                    (rank.health(), rank.priority, Some(*id) != current, rank, *id)
-                });
-            }
+            let is_partial = scans_left == 0 && self.state.is_crowded(prefix);
+            let index = &self.state.index.routers_by_subnet;
+            let limit = if is_partial { CANDIDATES } else { usize::MAX };
+            let mut routers = Vec::from_iter(index.get(prefix).copied().take(limit));
+            scans_left = scans_left.saturating_sub(routers.len().saturating_sub(CANDIDATES));
+            let current = if is_partial {
+                let stored = before.primaries.get(&prefix).map(|primary| primary.node_id);
+                // The subnets of one site have the same routers, so the last winner is the best one.
+                let known = stored.into_iter().chain(last_elected);
+                routers.extend(known.filter(|id| index.contains(prefix, *id)));
+                stored.filter(|id| !before.index.pending.contains(id))
+            } else {
+                before.primary_router(prefix)
+            };
             self.work.add(ITEM_STEPS + routers.len());
-            self.store_primary(prefix, elected.filter(|_| routers.len() > 1));
+            routers.retain(|id| !self.state.index.pending.contains(id));
+            let elected = routers.iter().copied().min_by_key(|id| {
+                let rank = *ranks.entry(*id).or_insert_with(|| self.state.router_rank(*id));
+                (rank.health(), rank.priority, Some(*id) != current, rank, *id)
+            });
+            last_elected = elected.or(last_elected);
+            has_unknown_primary |= is_partial && (current.is_none() || elected.is_none());
+            self.store_primary(prefix, elected.filter(|_| is_partial || routers.len() > 1));
             if elected != current {
                 for id in current.into_iter().chain(elected) {
                     self.announce_routes(id);
                 }
+            }
+        }
+        if has_unknown_primary {
+            for id in self.state.index.offering_routes.clone() {
+                self.announce_routes(id);
             }
         }
     }
