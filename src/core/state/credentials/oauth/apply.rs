@@ -2,6 +2,7 @@
 //! not part of a change.
 
 use bytes::Bytes;
+use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{
     CreateOauthClient, CreateOauthToken, DeleteOauthClient, OauthClientRow, OauthTokenRow, Refusal,
     RefusalCode, RotateClientSecret, Trust, UpdateOauthClient,
@@ -19,6 +20,11 @@ use crate::{Authority, Entity, OAUTH_TOKEN_LIFETIME, names, reason};
 const CLIENTS_MAX: usize = 512;
 /// Maximum number of tokens of a client, and thus of the processes that use it at the same time.
 const TOKENS_PER_CLIENT_MAX: usize = 512;
+/// Number of tokens of an additional tailnet above which a new token replaces an older one. One
+/// revocation can delete them all, in one log entry.
+const TAILNET_TOKENS_MAX: usize = 4096;
+/// Number of tokens that a client can have however many the other clients have.
+const TOKENS_PER_CLIENT_MIN: usize = 4;
 /// Maximum number of scopes of a client or token; fewer exist.
 const SCOPES_MAX: usize = 64;
 /// Maximum number of claim rules of a federated identity. All of them fit into one audit record.
@@ -123,6 +129,7 @@ impl Txn<'_> {
             return Err(prefix_taken(&op.prefix));
         }
         self.trim_oauth_tokens(&op.client_id, TOKENS_PER_CLIENT_MAX - 1);
+        self.make_room_for_token(&op.client_id);
         self.put_new_token(OauthTokenRow {
             prefix: op.prefix.clone(),
             secret_hash: secret_hash.to_vec().into(),
@@ -135,6 +142,23 @@ impl Txn<'_> {
             client_tags: Bytes::new(),
         });
         Ok(done(0))
+    }
+
+    /// In a full tailnet, deletes an expired token, or else the oldest one of this client.
+    fn make_room_for_token(&mut self, client_id: &str) {
+        let total = self.state.oauth_tokens.len();
+        if self.ctx.level < LEVEL_0_2 || self.state.is_first() || total < TAILNET_TOKENS_MAX {
+            return;
+        }
+        self.work.add(total);
+        let now_ms = self.now().unix_ms();
+        let expired = self.state.oauth_tokens().find(|token| token.expires_at_ms <= now_ms);
+        if let Some(prefix) = expired.map(|token| token.prefix.clone()) {
+            self.delete::<OauthTokenRow>(prefix);
+        } else {
+            let own = self.state.index.oauth_tokens_by_client.get(client_id.to_owned()).count();
+            self.trim_oauth_tokens(client_id, own.max(TOKENS_PER_CLIENT_MIN) - 1);
+        }
     }
 
     /// Records the use of a client, unless its secret is too old.
@@ -264,6 +288,26 @@ mod tests {
             assert!(refusal(&applied).1.contains(text), "{text}");
         }
         net.ok(identity(1, with_claims(&["a", "b"])));
+    }
+
+    #[test]
+    fn an_additional_tailnet_cannot_pile_up_tokens_for_one_revocation() {
+        let net = Tailnet::new();
+        let ctx = crate::ApplyContext { index: 100, now: net.now, level: LEVEL_0_2 };
+        let mut txn = Txn::new(net.state.clone(), &ctx);
+        txn.state.point_to(&net.state, &std::sync::Arc::default());
+        for id in 0..160 {
+            txn.dispatch(&client(id)).unwrap();
+            for number in 0..32 {
+                txn.dispatch(&token(id, id * 32 + number)).unwrap();
+            }
+        }
+        assert_eq!(txn.state.oauth_tokens().count(), 4096 + 32 * 4);
+
+        let start = txn.work.usage();
+        txn.revoke_entities(&Vec::from_iter((0..160).map(prefix).map(Entity::Client))).unwrap();
+        assert_eq!(txn.state.oauth_tokens().count(), 0);
+        assert!(txn.work.usage() - start < 1_000_000);
     }
 
     #[test]
