@@ -2,7 +2,7 @@
 //!
 //! Administrators decide the size of rules, but members decide the length of lists of sources, by
 //! adding nodes and routes. So a rule is left out only if the rules are too large with a small share
-//! for each owner. Otherwise the owners with the most nodes or routes lose some of theirs.
+//! for each user. Otherwise the owners with the most nodes or routes lose some of theirs.
 
 mod tally;
 
@@ -14,7 +14,7 @@ use super::{Excess, HARD_FACTOR, RuleId};
 use crate::engine::Engine;
 use crate::plan::SourceNo;
 
-/// Number of nodes, and of routes, that every owner keeps.
+/// Number of nodes, and of routes, that every user keeps.
 const SHARE_MIN: usize = 8;
 
 /// Shares that are tried, in this order.
@@ -78,7 +78,11 @@ impl Allowance {
             SHARES.into_iter().map(move |size| tally(Precision::Exact).sharing(size, trims_merged))
         });
         let complete = (!omitted.is_empty()).then(|| tally(Precision::Exact));
-        let fitting = complete.into_iter().chain(shares).find_map(|tally| tally.finish(&kept).ok());
+        let fitting = complete
+            .into_iter()
+            .chain(shares)
+            .find_map(|tally| tally.finish(&kept).ok())
+            .or_else(|| without_newest_tagged(engine, index, &kept));
         let excess = Some(Excess::new(heaviest, over));
         match fitting {
             Some(fitting) => Self { excess, omitted, ..fitting },
@@ -117,10 +121,28 @@ impl Allowance {
     }
 }
 
-/// Returns the most expensive rules, if the rules do not fit even with the smallest share.
+/// Keeps as many of the oldest tagged nodes as fit. One member can own many tags, each with a share.
+fn without_newest_tagged(engine: &Engine, index: usize, demands: &[Demand]) -> Option<Allowance> {
+    let mut counts = 0..engine.table.iter().filter(|(_, node)| node.is_tagged()).count();
+    let mut best = None;
+    while !counts.is_empty() {
+        let count = usize::midpoint(counts.start, counts.end);
+        let tally = Tally::new(engine, index, Precision::Exact, HARD_FACTOR).keeping_tagged(count);
+        match tally.finish(demands) {
+            Ok(fitting) => {
+                best = Some(fitting);
+                counts.start = count + 1;
+            }
+            Err(_) => counts.end = count,
+        }
+    }
+    best
+}
+
+/// Returns the most expensive rules, if the rules do not fit even with the smallest share for each user
+/// and without tagged sources.
 fn oversized_rules(engine: &Engine, index: usize, demands: &[Demand]) -> BTreeSet<RuleId> {
-    let tally =
-        |precision, factor| Tally::new(engine, index, precision, factor).sharing(SHARE_MIN, true);
+    let tally = |precision, factor| Tally::new(engine, index, precision, factor).keeping_tagged(0);
     if tally(Precision::Exact, HARD_FACTOR).finish(demands).is_ok() {
         return BTreeSet::new();
     }

@@ -101,7 +101,14 @@ impl Engine {
             let node = self.table.node(index)?.id;
             let rules = (!omitted.is_empty()).then(|| listed(&omitted));
             let sources = share.map(|share| {
-                format!("sources beyond {} nodes and routes of each user or tag", share.size)
+                let tagged = share
+                    .tagged_max
+                    .map(|max| format!(", and all but the {max} oldest tagged nodes"));
+                format!(
+                    "sources beyond {} nodes and routes of each user or tag{}",
+                    share.size,
+                    tagged.unwrap_or_default()
+                )
             });
             let missing = Vec::from_iter(rules.into_iter().chain(sources)).join(", and ");
             let effect = format!("the netmap of node {node} leaves out {missing}");

@@ -15,15 +15,23 @@ use crate::sets::node_set::NodeSet;
 pub(crate) struct Share {
     /// Maximum number of nodes, and of routes, of one owner.
     pub(super) size: usize,
+    /// Maximum number of nodes of all tags together.
+    pub(super) tagged_max: Option<usize>,
     pub(crate) nodes: NodeSet,
     pub(super) routes: BTreeSet<IpNet>,
 }
 
 impl Share {
-    pub(super) fn of(table: &NodeTable, size: usize) -> Self {
-        let mut share = Self { size, nodes: NodeSet::default(), routes: BTreeSet::new() };
+    pub(super) fn of(table: &NodeTable, size: usize, tagged_max: Option<usize>) -> Self {
+        let mut share =
+            Self { size, tagged_max, nodes: NodeSet::default(), routes: BTreeSet::new() };
         let mut remaining = BTreeMap::new();
+        let mut tagged = 0;
         for (index, node) in table.iter() {
+            tagged += usize::from(node.is_tagged());
+            if node.is_tagged() && tagged_max.is_some_and(|max| tagged > max) {
+                continue;
+            }
             let (nodes, routes) =
                 remaining.entry((node.owner, node.tags.first())).or_insert((size, size));
             if *nodes > 0 {

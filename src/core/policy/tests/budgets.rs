@@ -280,3 +280,33 @@ fn a_node_that_fails_many_postures_lists_only_the_first() {
     let engine = stored(&office(), json!({"postures": postures, "grants": grants}));
     assert_eq!(engine.failed_postures(NodeId(2)).len(), 8);
 }
+
+#[test]
+fn a_member_with_many_tags_does_not_cut_off_a_shared_server() {
+    let mut office = office();
+    add_nodes(&mut office, 3, 1000);
+    // Each node has a share of its own, and is listed once for each of its tags.
+    for node in &mut office.nodes[3..] {
+        node.owner = None;
+        node.tags = (0..50).map(|number| format!("tag:t{}", 1000 + node.id.0 + number)).collect();
+    }
+    add_nodes(&mut office, 2, 1);
+    let rules = Vec::from_iter((0..12).map(|number| {
+        json!({"action": "accept", "src": ["alice@", "autogroup:tagged"], "dst": ["tag:server"],
+               "users": [format!("account{number}")]})
+    }));
+    let engine = stored(&office, json!({"ssh": rules}));
+    let policy = engine.ssh_policy(SERVER);
+    let logins = |index: usize| {
+        let address = office.nodes[index].addresses[0].to_string();
+        policy
+            .rules
+            .iter()
+            .filter(|rule| rule.principals.iter().any(|from| from.node_ip == address))
+            .count()
+    };
+    let [oldest_tagged, newest_tagged, of_alice] = [3, 1002, 1003].map(logins);
+    assert_eq!((oldest_tagged, newest_tagged, of_alice), (12, 0, 12));
+    let warnings = engine.omissions().join("\n");
+    assert!(warnings.ends_with("oldest tagged nodes"), "{warnings}");
+}

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hydrascale_types::{Meter, OverBudget};
 
-use super::{Allowance, Demand, Listing};
+use super::{Allowance, Demand, Listing, SHARE_MIN};
 use crate::budget::share::Share;
 use crate::budget::{ENTRY_BYTES, NETMAP_BYTES, NETMAP_STEPS, RuleId, product};
 use crate::engine::Engine;
@@ -50,8 +50,15 @@ impl<'a> Tally<'a> {
 
     /// Limits the nodes and routes of each owner.
     pub(super) fn sharing(mut self, size: usize, trims_merged: bool) -> Self {
-        self.allowance.share = Some(Share::of(&self.engine.table, size));
+        self.allowance.share = Some(Share::of(&self.engine.table, size, None));
         self.allowance.trims_merged = trims_merged;
+        self
+    }
+
+    /// Applies the smallest share to all lists, and keeps only this number of the oldest tagged nodes.
+    pub(super) fn keeping_tagged(mut self, count: usize) -> Self {
+        self.allowance.share = Some(Share::of(&self.engine.table, SHARE_MIN, Some(count)));
+        self.allowance.trims_merged = true;
         self
     }
 
