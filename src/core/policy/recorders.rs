@@ -1,6 +1,6 @@
 //! Recorders of SSH and `kubectl` sessions: the nodes, and the order in which clients try them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use hydrascale_types::tailcfg::{CapGrant, FilterRule};
@@ -19,6 +19,8 @@ pub(super) const KUBERNETES: &str = "tailscale.com/cap/kubernetes";
 pub(super) const TAGS_FIELD: &str = "recorder";
 /// Field of [`KUBERNETES`] in which the proxy expects their addresses.
 const ADDRESSES_FIELD: &str = "recorderAddrs";
+/// Maximum number of recorders in a list, so that the owner of their tag cannot inflate a rule.
+pub(super) const RECORDERS_MAX: usize = 8;
 
 /// Returns the tags of all recorders of a policy.
 pub(super) fn recorder_tags(document: &Document) -> BTreeSet<String> {
@@ -51,12 +53,22 @@ fn tags_of(value: &Value) -> impl Iterator<Item = &str> {
 /// on each silent address and 30 s on all, so it never reaches the fourth one. Offline recorders stay
 /// in the list: they may only have lost their replica, and an empty list turns recording off.
 pub(super) fn addresses(table: &NodeTable, recorders: &NodeSet) -> Vec<String> {
-    let ranked = table.nodes_at(recorders).flat_map(|node| {
+    let listed = most_available(table, recorders);
+    let ranked = table.nodes_at(&listed).flat_map(|node| {
         let addresses = node.addresses.iter();
         addresses.map(move |address| (node.rank.availability, *address))
     });
     let ranked = BTreeSet::from_iter(ranked).into_iter();
     ranked.map(|(_, address)| SocketAddr::new(address, RECORDER_PORT).to_string()).collect()
+}
+
+/// Returns the recorders that are listed: the most available ones, and of those the oldest.
+fn most_available(table: &NodeTable, recorders: &NodeSet) -> NodeSet {
+    let mut ranked = Vec::from_iter(
+        recorders.iter().filter_map(|index| Some((table.node(index)?.rank.availability, index))),
+    );
+    ranked.sort_unstable();
+    NodeSet::of(ranked.into_iter().take(RECORDERS_MAX).map(|(_, index)| index))
 }
 
 impl Engine {
@@ -79,11 +91,19 @@ impl Engine {
         }
         let grants = filter.iter_mut().flat_map(|rule| rule.cap_grant.iter_mut().flatten());
         let values = grants.filter_map(|grant| grant.cap_map.get_mut(KUBERNETES));
+        let mut by_term = BTreeMap::new();
         for value in values.flatten() {
-            let terms = tags_of(value).filter_map(|tag| self.plan.capability_recorders.get(tag));
-            let terms = Vec::from_iter(terms.copied());
+            let terms = Vec::from_iter(
+                tags_of(value).filter_map(|tag| self.plan.capability_recorders.get(tag)).copied(),
+            );
+            let mut recorders = NodeSet::default();
+            for term in &terms {
+                recorders.add(by_term.entry(*term).or_insert_with(|| {
+                    most_available(&self.table, &self.terms.matched_nodes(&[*term]))
+                }));
+            }
             if let Some(fields) = value.as_object_mut().filter(|_| !terms.is_empty()) {
-                let addresses = addresses(&self.table, &self.terms.matched_nodes(&terms));
+                let addresses = addresses(&self.table, &recorders);
                 fields.insert(ADDRESSES_FIELD.to_owned(), addresses.into());
             }
         }

@@ -181,6 +181,8 @@ impl<'a> Counter<'a> {
         self.cost.source_bytes += product([src.nodes.min(NODES), per_node]);
         if !rule.recorder.is_empty() {
             let recorders = self.add_terms(&rule.recorder);
+            // Each rule ranks all of its recorders.
+            self.cost.steps += recorders.nodes.min(NODES) * LOOKUP_STEPS;
             self.add_links(dst, recorders, 1);
             if dst.has_self {
                 self.add_links(src, recorders, 1);

@@ -10,7 +10,7 @@ use crate::budget::{ENTRY_BYTES, RULE_BYTES, RuleId, caps_bytes, product};
 use crate::engine::Engine;
 use crate::plan::term::TermNo;
 use crate::plan::{Caps, Connections, Rule, SourceNo, Target};
-use crate::recorders::{names_recorders, tags_of_capabilities};
+use crate::recorders::{RECORDERS_MAX, names_recorders, tags_of_capabilities};
 use crate::sets::address_set::Range;
 
 /// Returns the demands of the rules that concern the node at this index, or the services it hosts.
@@ -122,7 +122,7 @@ impl Subject<'_> {
         let FilterInput { plan, terms, .. } = self.input;
         let recorders = tags_of_capabilities(caps)
             .filter_map(|tag| terms.resolved(*plan.capability_recorders.get(tag)?));
-        caps_bytes(caps)
-            + 2 * ENTRY_BYTES * recorders.map(|term| term.scope.nodes.len()).sum::<usize>()
+        let listed: usize = recorders.map(|term| term.scope.nodes.len().min(RECORDERS_MAX)).sum();
+        caps_bytes(caps) + 2 * ENTRY_BYTES * listed
     }
 }

@@ -7,6 +7,7 @@ use crate::budget::allowance::{Demand, Listing};
 use crate::budget::{ENTRY_BYTES, PRINCIPAL_BYTES, RULE_BYTES, product, strings_bytes};
 use crate::engine::Engine;
 use crate::node_table::NodeTable;
+use crate::recorders::RECORDERS_MAX;
 use crate::selector::resolved_terms::ResolvedTerms;
 use crate::sets::node_set::NodeSet;
 
@@ -61,7 +62,7 @@ impl LoginRule {
         let rule = RULE_BYTES
             + 2 * strings_bytes(self.users.keys())
             + strings_bytes(&self.accept_env)
-            + 2 * ENTRY_BYTES * terms.matched_nodes(&self.recorder).len();
+            + 2 * ENTRY_BYTES * terms.matched_nodes(&self.recorder).len().min(RECORDERS_MAX);
         if !self.has_localparts() {
             return rule + principals;
         }

@@ -310,3 +310,17 @@ fn a_member_with_many_tags_does_not_cut_off_a_shared_server() {
     let warnings = engine.omissions().join("\n");
     assert!(warnings.ends_with("oldest tagged nodes"), "{warnings}");
 }
+
+#[test]
+fn a_member_with_many_recorders_does_not_cut_off_a_shared_server() {
+    let mut office = office();
+    add_nodes(&mut office, 1, 3000);
+    let rules = Vec::from_iter((0..200).map(|number| {
+        json!({"action": "accept", "src": ["alice@"], "dst": ["tag:server"],
+               "users": [format!("account{number}")], "recorder": ["tag:server"]})
+    }));
+    let policy = stored(&office, json!({"ssh": rules})).ssh_policy(SERVER);
+    assert_eq!(policy.rules.len(), 200);
+    // The oldest of the eight recorders has two addresses.
+    assert_eq!(json!(policy.rules[0]).to_string().matches(":80\"").count(), 9);
+}
