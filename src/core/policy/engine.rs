@@ -341,8 +341,9 @@ impl Engine {
         let mut filter = filter::reduce(self.filter_input(), index, &allowance);
         filter.extend(self.service_filter(node, &allowance));
         self.add_recorder_addresses(&mut filter);
-        if allowance.drops_recorders(&demands) {
-            filter.extend(self.recording_requirement(index));
+        let unrecorded = allowance.unrecorded_sources(self, &demands);
+        if !unrecorded.is_empty() {
+            filter.extend(self.recording_requirement(index, unrecorded));
         }
         filter
     }

@@ -72,16 +72,20 @@ fn most_available(table: &NodeTable, recorders: &NodeSet) -> NodeSet {
 }
 
 impl Engine {
-    /// Returns a rule with which the proxy at this index refuses every session that it cannot record.
-    /// It replaces grants with recorders that do not fit into the filter.
-    pub(super) fn recording_requirement(&self, index: usize) -> Option<FilterRule> {
+    /// Returns a rule with which the proxy at this index refuses the sessions of these sources that it
+    /// cannot record. It replaces grants with recorders that do not fit into the filter.
+    pub(super) fn recording_requirement(
+        &self,
+        index: usize,
+        sources: Vec<String>,
+    ) -> Option<FilterRule> {
         let node = self.table.node(index)?;
         let hosted = self.services_hosted_by(node.id).flat_map(|service| &service.addresses);
         let grant = CapGrant {
             dsts: node.addresses.iter().chain(hosted).copied().map(Into::into).collect(),
             cap_map: [(KUBERNETES.to_owned(), vec![json!({"enforceRecorder": true})])].into(),
         };
-        Some(FilterRule::grant(vec!["*".to_owned()], vec![grant]))
+        Some(FilterRule::grant(sources, vec![grant]))
     }
 
     /// Adds the addresses of recorders to each value of [`KUBERNETES`] that names their tags.

@@ -13,6 +13,7 @@ use super::share::Share;
 use super::{Excess, HARD_FACTOR, RuleId};
 use crate::engine::Engine;
 use crate::plan::SourceNo;
+use crate::sets::address_scope::{AddressScope, filter_entries};
 
 /// Number of nodes, and of routes, that every user keeps.
 const SHARE_MIN: usize = 8;
@@ -104,11 +105,24 @@ impl Allowance {
         self.omitted.contains(&rule)
     }
 
-    /// Returns true if a source may have lost a rule that demands a recording.
-    pub(crate) fn drops_recorders(&self, demands: &[Demand]) -> bool {
-        demands
-            .iter()
-            .any(|demand| demand.has_recorders && (self.share.is_some() || self.omits(demand.rule)))
+    /// Returns the sources that may have lost a rule that demands a recording.
+    pub(crate) fn unrecorded_sources(&self, engine: &Engine, demands: &[Demand]) -> Vec<String> {
+        let mut trimmed = AddressScope::default();
+        for demand in demands.iter().filter(|demand| demand.has_recorders) {
+            if self.omits(demand.rule) {
+                return vec!["*".to_owned()];
+            }
+            // The share does not apply to the sources of `autogroup:self`.
+            if let (Some(share), Listing::Copied(number, _)) = (&self.share, demand.sources)
+                && let Some(source) = engine.plan.sources.get(number)
+            {
+                trimmed.nodes.add(&engine.terms.matched_nodes(&source.terms).without(&share.nodes));
+            }
+        }
+        if trimmed.nodes.is_empty() {
+            return Vec::new();
+        }
+        filter_entries(&trimmed.addresses, &trimmed.node_addresses(&engine.table))
     }
 
     /// Returns the entries of a list; `None` if the list is complete and not written yet.

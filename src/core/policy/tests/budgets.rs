@@ -324,3 +324,16 @@ fn a_member_with_many_recorders_does_not_cut_off_a_shared_server() {
     // The oldest of the eight recorders has two addresses.
     assert_eq!(json!(policy.rules[0]).to_string().matches(":80\"").count(), 9);
 }
+
+#[test]
+fn a_member_with_many_nodes_does_not_make_a_proxy_refuse_the_sessions_of_others() {
+    let mut office = office();
+    add_nodes(&mut office, 3, 5000);
+    let mut policy = shared_server("autogroup:member");
+    policy["grants"][0]["app"]["tailscale.com/cap/kubernetes"] =
+        json!([{"recorder": ["tag:server"]}]);
+    let requirement = stored(&office, policy).filter(SERVER).pop().unwrap();
+    assert!(json!(requirement).to_string().contains("enforceRecorder"));
+    // Mallory keeps a share of 512 nodes.
+    assert_eq!(requirement.src_ips.len(), 5001 - 512);
+}
