@@ -422,7 +422,8 @@ impl ApprovedRoutes {
                 })
             })
             .collect();
-        Self { routes, nodes_with_routes, routers, exit_nodes }
+        let block_routers = approved_routes::block_routers(&routes);
+        Self { routes, nodes_with_routes, routers, exit_nodes, block_routers }
     }
 
     /// Returns the routes after some nodes have changed.

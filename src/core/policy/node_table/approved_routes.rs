@@ -5,6 +5,11 @@ use ipnet::IpNet;
 use super::policy_node::{ChangedNode, PolicyNode};
 use crate::sets::node_set::NodeSet;
 
+/// Number of words of a set of routes that form a block.
+const BLOCK_WORDS: usize = 4;
+/// Number of consecutive routes whose routers are collected in advance.
+const BLOCK_ROUTES: usize = 64 * BLOCK_WORDS;
+
 /// The approved routes of all nodes, without duplicates; referred to by index.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ApprovedRoutes {
@@ -16,6 +21,8 @@ pub(crate) struct ApprovedRoutes {
     pub(crate) routers: NodeSet,
     /// Nodes with exit routes.
     pub(crate) exit_nodes: NodeSet,
+    /// Subnet routers of each full block, so that a wide term does not read each route.
+    pub(super) block_routers: Vec<NodeSet>,
 }
 
 /// A route and the nodes that advertise it.
@@ -62,10 +69,31 @@ impl ApprovedRoutes {
 
     /// Returns the nodes with one of these routes as a subnet route.
     pub(crate) fn routers_of(&self, routes: &NodeSet) -> NodeSet {
-        let routes = routes.iter().filter_map(|number| self.routes.get(number));
-        let subnets = routes.filter(|approved| !approved.is_exit());
-        NodeSet::of(subnets.flat_map(|approved| approved.nodes.iter().copied()))
+        let mut routers = NodeSet::default();
+        let blocks = routes.words().chunks(BLOCK_WORDS).zip(self.routes.chunks(BLOCK_ROUTES));
+        for (number, (words, block)) in blocks.enumerate() {
+            if *words == [u64::MAX; BLOCK_WORDS]
+                && let Some(all) = self.block_routers.get(number)
+            {
+                routers.add(all);
+            } else if words.iter().any(|word| *word != 0) {
+                let offsets = NodeSet::of_words(words.to_vec());
+                routers.add(&subnet_routers(offsets.iter().filter_map(|offset| block.get(offset))));
+            }
+        }
+        routers
     }
+}
+
+/// Returns [`ApprovedRoutes::block_routers`] for these routes.
+pub(super) fn block_routers(routes: &[ApprovedRoute]) -> Vec<NodeSet> {
+    let (blocks, _) = routes.as_chunks::<BLOCK_ROUTES>();
+    blocks.iter().map(|block| subnet_routers(block.iter())).collect()
+}
+
+fn subnet_routers<'a>(routes: impl Iterator<Item = &'a ApprovedRoute>) -> NodeSet {
+    let subnets = routes.filter(|approved| !approved.is_exit());
+    NodeSet::of(subnets.flat_map(|approved| approved.nodes.iter().copied()))
 }
 
 /// Returns the sort key of a route. Exit routes lead to every term that has a node, so they come first

@@ -153,7 +153,8 @@ impl ApprovedRoutes {
             .routes
             .partition_point(|approved| approved.is_exit() || approved.route.addr() <= last);
         let containing = std::iter::successors(Some(IpNet::from(first)), IpNet::supernet);
-        for number in containing.filter_map(|route| self.number(&route)).chain(start..end) {
+        found.insert_range(start..end);
+        for number in containing.filter_map(|route| self.number(&route)) {
             found.insert(number);
         }
     }

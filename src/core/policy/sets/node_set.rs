@@ -1,5 +1,7 @@
 //! Sets of small numbers as bits: nodes by index in the node table, terms, routes.
 
+use std::ops::Range;
+
 const BITS: usize = 64;
 
 /// A set of numbers. It has no words beyond its greatest number, so that equal sets compare equal
@@ -40,6 +42,19 @@ impl NodeSet {
         }
         if let Some(word) = self.0.get_mut(word) {
             *word |= 1 << (number % BITS);
+        }
+    }
+
+    /// Inserts consecutive numbers, a word at a time.
+    pub(crate) fn insert_range(&mut self, mut numbers: Range<usize>) {
+        while !numbers.is_empty() {
+            self.insert(numbers.start);
+            let offset = numbers.start % BITS;
+            let count = numbers.len().min(BITS - offset);
+            if let Some(word) = self.0.get_mut(numbers.start / BITS) {
+                *word |= (u64::MAX >> (BITS - count)) << offset;
+            }
+            numbers.start += count;
         }
     }
 
@@ -139,6 +154,15 @@ impl NodeSet {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_range_equals_its_numbers() {
+        for range in [5..5, 0..64, 3..9, 63..65, 70..300] {
+            let mut set = NodeSet::default();
+            set.insert_range(range.clone());
+            assert_eq!(set, NodeSet::of(range));
+        }
+    }
 
     #[test]
     fn numbers_are_returned_in_ascending_order() {

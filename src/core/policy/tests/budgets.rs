@@ -337,3 +337,21 @@ fn a_member_with_many_nodes_does_not_make_a_proxy_refuse_the_sessions_of_others(
     // Mallory keeps a share of 512 nodes.
     assert_eq!(requirement.src_ips.len(), 5001 - 512);
 }
+
+#[test]
+fn a_wide_destination_finds_its_routers_among_50000_routes() {
+    let mut office = office();
+    add_nodes(&mut office, 3, 500);
+    let route = |number: u32| ipnet::IpNet::V4(Ipv4Addr::from_bits(0x0a00_0000 + number).into());
+    for (number, node) in (0..).zip(&mut office.nodes[3..]) {
+        node.subnets = (100 * number..100 * (number + 1)).map(route).collect();
+    }
+    // Routes 250 to 40,000.
+    let policy = json!({
+        "ipsets": {"ipset:wide": ["10.0.0.250-10.0.156.64"]},
+        "grants": [{"src": ["alice@"], "dst": ["ipset:wide"], "ip": ["22"]}],
+    });
+    let engine = stored(&office, policy);
+    let seen = (4..504).filter(|id| engine.sees(NodeId(2), NodeId(*id)));
+    assert_eq!(Vec::from_iter(seen), Vec::from_iter(6..=404));
+}
