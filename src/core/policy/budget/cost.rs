@@ -17,6 +17,9 @@ use crate::selector::{LocatedSelector, Selector};
 /// the same cost before and after its nodes have joined.
 const NODES: usize = 10_000;
 
+/// Steps of one more pass over the routes of all routers in a netmap.
+const ROUTE_PASS_STEPS: usize = 500_000;
+
 /// Memory of a link between two terms, or of a destination in a compiled rule.
 const LINK_BYTES: usize = 24;
 
@@ -49,6 +52,8 @@ pub(super) struct Counter<'a> {
     /// Protocols that are used with each list of sources. Filters merge the rules of such a pair.
     lists: BTreeMap<(Vec<&'a Selector>, usize), BTreeSet<Option<u8>>>,
     funnel_ports: BTreeSet<&'a str>,
+    via_lists: BTreeSet<&'a [String]>,
+    via_tags: BTreeSet<&'a String>,
     cost: Cost,
 }
 
@@ -73,6 +78,8 @@ impl<'a> Counter<'a> {
             terms: Terms::new(document, services),
             lists: BTreeMap::new(),
             funnel_ports: BTreeSet::new(),
+            via_lists: BTreeSet::new(),
+            via_tags: BTreeSet::new(),
             cost: Cost::default(),
         }
     }
@@ -81,6 +88,8 @@ impl<'a> Counter<'a> {
     pub(super) fn reset(&mut self) {
         self.terms.reset();
         self.lists.clear();
+        self.via_lists.clear();
+        self.via_tags.clear();
     }
 
     /// Returns the cost that a rule adds to the earlier ones.
@@ -145,6 +154,7 @@ impl<'a> Counter<'a> {
         if !grant.via.is_empty() {
             self.cost.steps += product([grant.via.len() + src.terms + dst.terms, NODES]);
             self.cost.steps += product([grant.via.len(), grant.ip.len(), LOOKUP_STEPS]);
+            self.add_via(&grant.via);
         }
         if !grant.app.is_empty() {
             // Each destination gets a copy of the values.
@@ -156,6 +166,14 @@ impl<'a> Counter<'a> {
                 self.add_capabilities(dst, src, RULE_BYTES);
             }
         }
+    }
+
+    /// Counts the routes of routers, which are read again for each distinct list that has their tag.
+    fn add_via(&mut self, via: &'a [String]) {
+        if self.via_lists.insert(via) && via.iter().any(|tag| self.via_tags.contains(tag)) {
+            self.cost.steps += ROUTE_PASS_STEPS;
+        }
+        self.via_tags.extend(via);
     }
 
     /// Counts ports or values, which the comparison of two plans reads once for each service.

@@ -355,3 +355,19 @@ fn a_wide_destination_finds_its_routers_among_50000_routes() {
     let seen = (4..504).filter(|id| engine.sees(NodeId(2), NodeId(*id)));
     assert_eq!(Vec::from_iter(seen), Vec::from_iter(6..=404));
 }
+
+#[test]
+fn many_via_lists_for_the_same_routers_are_refused() {
+    let tags = Vec::from_iter((0..500).map(|number| format!("tag:t{number}")));
+    let check_with = |via: fn(&str) -> Value| {
+        let owners = Map::from_iter(tags.iter().map(|tag| (tag.clone(), json!([]))));
+        let grants = Vec::from_iter(tags.iter().map(
+            |tag| json!({"src": ["*"], "dst": ["10.0.0.0/8"], "ip": ["22"], "via": via(tag)}),
+        ));
+        let text = json!({"tagOwners": owners, "grants": grants}).to_string();
+        check(&text, &Tailnet::new().state).map(drop)
+    };
+    check_with(|tag| json!([tag])).unwrap();
+    let error = check_with(|tag| json!([tag, "tag:t0"])).unwrap_err().to_string();
+    assert!(error.contains("exceeds the compile_steps budget"), "{error}");
+}
