@@ -265,10 +265,10 @@ async fn backfill_addresses(call: Call, _: Path<0>, _: NoBody) -> ApiResult<Back
         let detail = "this may change the addresses of nodes: confirm with ?confirmed=true";
         return Err(ApiError::bad_request(detail).at("query.confirmed"));
     }
-    let op = Op::BackfillAddresses(BackfillAddresses {
-        entropy: rand::random(),
-        pools: permissions(&call, &before).await?.backfill_pools(&before),
-    });
+    let policy = permissions(&call, &before).await?;
+    let state = Arc::clone(&before);
+    let pools = run_blocking(move || policy.backfill_pools(&state)).await?;
+    let op = Op::BackfillAddresses(BackfillAddresses { entropy: rand::random(), pools });
     call.propose(op).await?;
     let after = call.newest_state();
     let changes = before.nodes().filter_map(|old| {

@@ -61,13 +61,21 @@ impl Permissions {
     /// Returns the ranges for the IPv4 address of a new node: those of the first entry of
     /// `nodeAttrs` that has an `ipPool` and targets the owner. `None` if the policy has no pools.
     pub fn address_pools(&self, owner: Owner<'_>) -> Option<AddressPools> {
+        self.pools_with(self.own_pools(owner))
+    }
+
+    fn own_pools(&self, owner: Owner<'_>) -> &[IpNet] {
         let mut entries = self.document.node_attrs.iter().filter(|attr| !attr.ip_pool.is_empty());
-        let all: BTreeSet<&IpNet> = entries.clone().flat_map(|attr| &attr.ip_pool).collect();
         let is_any = |located: &LocatedSelector| located.selector == Selector::Any;
         let mut matcher = self.matcher(owner);
-        let own = entries
+        entries
             .find(|entry| entry.target.iter().any(is_any) || matcher.is_in(&entry.target))
-            .map_or(&[][..], |attr| &attr.ip_pool);
+            .map_or(&[][..], |attr| &attr.ip_pool)
+    }
+
+    fn pools_with(&self, own: &[IpNet]) -> Option<AddressPools> {
+        let all =
+            BTreeSet::from_iter(self.document.node_attrs.iter().flat_map(|attr| &attr.ip_pool));
         let excluded = BTreeSet::from_iter(own);
         let others = all.difference(&excluded);
         (!all.is_empty()).then(|| AddressPools {
@@ -79,17 +87,19 @@ impl Permissions {
 
     /// Returns the nodes without an IPv4 address, grouped by their [`Self::address_pools`].
     pub fn backfill_pools(&self, state: &State) -> Vec<NodesOfPools> {
-        let mut groups: Vec<NodesOfPools> = Vec::new();
+        let mut by_owner = BTreeMap::new();
+        let mut by_pools: BTreeMap<&[IpNet], Vec<u64>> = BTreeMap::new();
         for node in state.nodes().filter(|node| node.ipv4.is_none()) {
-            let user = node.user_id.and_then(|id| self.users.user(id));
-            let pools = self.address_pools(Owner::of(user, &node.tags));
-            match groups.iter_mut().find(|group| group.pools == pools) {
-                Some(group) => group.node_ids.push(node.id.0),
-                None => groups.push(NodesOfPools { pools, node_ids: vec![node.id.0] }),
-            }
+            let own = by_owner
+                .entry((node.user_id, &node.tags))
+                .or_insert_with(|| self.own_pools(self.owner_of(node)));
+            by_pools.entry(*own).or_default().push(node.id.0);
         }
-        groups.retain(|group| group.pools.is_some());
-        groups
+        by_pools
+            .into_iter()
+            .map(|(own, node_ids)| NodesOfPools { pools: self.pools_with(own), node_ids })
+            .filter(|group| group.pools.is_some())
+            .collect()
     }
 
     /// Returns the places where the policy names a user, in file order.

@@ -1,6 +1,8 @@
 use std::sync::Arc;
 
+use hydrascale_proto::state::v1::{Settings, UpdateSettings};
 use hydrascale_state::UserRole;
+use hydrascale_state::testing::{Tailnet, settings};
 use hydrascale_types::{NodeId, Timestamp, UserId};
 
 use super::*;
@@ -159,7 +161,7 @@ fn a_route_inside_the_tailnet_needs_an_entry_inside_it() {
         "0.0.0.0/0": ["alice@"], "100.0.0.0/8": ["alice@"], "::/0": ["alice@"],
         "100.64.0.0/24": ["alice@"]}}}"#;
     let permissions = permissions(policy, vec![user(1, "alice", UserRole::Member)]);
-    let mut net = hydrascale_state::testing::Tailnet::builder().user("alice").build();
+    let mut net = Tailnet::builder().user("alice").build();
     let id = net.join(1, 1, "alice").unwrap();
     for (route, is_approved) in [
         ("100.99.0.5/32", false),
@@ -240,4 +242,22 @@ fn a_chain_of_30000_tag_owners_does_not_stall_requests() {
     let permissions = permissions(&text, Vec::new());
     assert_eq!(permissions.owned_tags(Owner::Tags(&texts(&["tag:t0"]))).len(), 30_000);
     assert_eq!(permissions.owned_tags(Owner::Tags(&texts(&["tag:t29990"]))).len(), 10);
+}
+
+#[test]
+fn a_backfill_groups_the_nodes_of_all_owners_with_the_same_pools() {
+    let mut net = Tailnet::builder().user("alice").user("bob").user("carol").build();
+    let ipv6_only = Settings { ipv4_prefix: String::new(), ..settings() };
+    net.ok(UpdateSettings { settings: Some(ipv6_only) });
+    for (device, name) in (1..).zip(["alice", "bob", "carol", "alice"]) {
+        net.join(device, device, name).unwrap();
+    }
+    let text = r#"{"nodeAttrs": [{"target": ["alice@"], "ipPool": ["100.81.0.0/16"]}]}"#;
+    let groups =
+        permissions(text, vec![user(1, "alice", UserRole::Member)]).backfill_pools(&net.state);
+    let found = groups.into_iter().map(|group| (group.pools.unwrap().own, group.node_ids));
+    assert_eq!(
+        Vec::from_iter(found),
+        [(Vec::new(), vec![2, 3]), (texts(&["100.81.0.0/16"]), vec![1, 4])]
+    );
 }
