@@ -55,14 +55,14 @@ pub(super) struct Served {
 }
 
 impl Served {
-    /// Collects the applications that a node serves, of the values of its attribute.
+    /// Collects the applications that a node serves, of those in its attribute.
     pub(super) fn of<'a>(
         state: &State,
         node: &Node,
-        values: impl IntoIterator<Item = &'a Value>,
+        applications: impl IntoIterator<Item = &'a Application>,
     ) -> Self {
         let mut served = Self::default();
-        for app in Application::all(values).filter(|app| app.is_served_by(&node.tags)) {
+        for app in applications.into_iter().filter(|app| app.is_served_by(&node.tags)) {
             let domains = app.domains.iter().map(|domain| domain.to_lowercase());
             served.domains.extend(domains);
             let ranges = app.routes.iter().filter_map(|route| route.parse::<IpNet>().ok());

@@ -6,7 +6,7 @@ mod matcher;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use hydrascale_proto::state::v1::{
     AddressPools, NodesOfPools, RequestableGroup, SetLearnedRoutes, TagGrant,
@@ -17,7 +17,7 @@ use ipnet::IpNet;
 use serde_json::Value;
 
 use self::matcher::OwnerMatcher;
-use super::applications::{APP_CONNECTORS, Served};
+use super::applications::{APP_CONNECTORS, Application, Served};
 use super::document::Document;
 use super::funnel::IngressTags;
 use super::requestable::{InvalidParty, lasting_uses, matched_parties, stored_party};
@@ -32,12 +32,14 @@ pub struct Permissions {
     version: u64,
     document: Arc<Document>,
     users: PolicyUsers,
+    /// Applications of each entry of `nodeAttrs`, decoded on first use.
+    applications: OnceLock<Arc<[Vec<Application>]>>,
 }
 
 impl Permissions {
     /// Creates the permissions that a version of the policy gives to these users.
     pub const fn new(version: u64, document: Arc<Document>, users: PolicyUsers) -> Self {
-        Self { version, document, users }
+        Self { version, document, users, applications: OnceLock::new() }
     }
 
     /// Returns the version of the policy; 0 if none is set.
@@ -244,15 +246,20 @@ impl Permissions {
         }
         let mut own = node.attributes.of_kind(AttributeKind::Capability);
         if let Some((_, Value::Array(values))) = own.find(|(name, _)| *name == APP_CONNECTORS) {
-            return Served::of(state, node, &values);
+            return Served::of(state, node, &Vec::from_iter(Application::all(&values)));
         }
         let mut matcher = self.matcher(self.owner_of(node));
         let entries = self.document.node_attrs.iter();
-        let lists = entries.filter_map(|entry| {
-            let values = entry.app.get(APP_CONNECTORS)?;
-            let is_target =
-                self.has_address_of(node, &entry.target) || matcher.is_in(&entry.target);
-            is_target.then_some(values)
+        let decoded = self.applications.get_or_init(|| {
+            let lists = entries.clone().map(|entry| entry.app.get(APP_CONNECTORS));
+            lists
+                .map(|values| Vec::from_iter(Application::all(values.into_iter().flatten())))
+                .collect()
+        });
+        let lists = entries.zip(decoded.iter()).filter_map(|(entry, applications)| {
+            let is_target = !applications.is_empty()
+                && (self.has_address_of(node, &entry.target) || matcher.is_in(&entry.target));
+            is_target.then_some(applications)
         });
         Served::of(state, node, lists.flatten())
     }

@@ -24,11 +24,8 @@ fn user(id: u64, name: &str, role: UserRole) -> Arc<User> {
 }
 
 fn permissions(text: &str, users: Vec<Arc<User>>) -> Permissions {
-    Permissions {
-        version: 1,
-        document: Arc::new(Document::parse(text, &PolicyUsers::default()).unwrap()),
-        users: PolicyUsers::some(users),
-    }
+    let document = Document::parse(text, &PolicyUsers::default()).unwrap();
+    Permissions::new(1, Arc::new(document), PolicyUsers::some(users))
 }
 
 fn texts(texts: &[&str]) -> Vec<String> {
