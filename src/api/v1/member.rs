@@ -4,6 +4,7 @@
 #[cfg(test)]
 pub(crate) mod tests;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_api_types::member::{self as endpoints, Destination, OwnNode, OwnNodes, Reachable};
@@ -11,6 +12,7 @@ use hydrascale_api_types::{Empty, NoBody};
 use hydrascale_cluster::ProposeError;
 use hydrascale_netmap::NetmapInput;
 use hydrascale_netmap::dns::{node_name, service_name};
+use hydrascale_policy::FailedPostures;
 use hydrascale_policy::explain::FailedPosture;
 use hydrascale_proto::state::v1::{DeleteNode, RefusalCode, RenameNode};
 use hydrascale_state::{Node, State};
@@ -43,7 +45,10 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<OwnNodes> {
     let config = call.streams().config();
     let now = call.now();
     let state = &input.state;
-    let nodes = state.nodes_by_user(call.caller().person()?.id).map(|node| OwnNode {
+    let user = call.caller().person()?.id;
+    let shared = Arc::clone(&input);
+    let postures = run_blocking(move || shared.engine.failed_postures(user)).await?;
+    let nodes = state.nodes_by_user(user).map(|node| OwnNode {
         id: node.id.to_string(),
         name: node.given_name.clone(),
         dns_name: dns_name(node, &config.dns.base_domain),
@@ -52,7 +57,7 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<OwnNodes> {
         online: state.is_connected(node),
         last_seen: state.last_connected(node),
         expiry: node.expires_at,
-        problems: problems(&input, node, now),
+        problems: problems(&input, node, postures.get(&node.id), now),
     });
     Ok(OwnNodes { nodes: nodes.collect(), login_server: call.server_url().to_owned() })
 }
@@ -61,7 +66,12 @@ fn dns_name(node: &Node, base_domain: &str) -> String {
     node_name(node, base_domain).trim_end_matches('.').to_owned()
 }
 
-fn problems(input: &NetmapInput, node: &Node, now: Timestamp) -> Vec<String> {
+fn problems(
+    input: &NetmapInput,
+    node: &Node,
+    postures: Option<&FailedPostures>,
+    now: Timestamp,
+) -> Vec<String> {
     let is_expired = node.is_expired(now);
     let is_expiring = !is_expired && node.is_expired(now.saturating_add(EXPIRY_NOTICE));
     let causes = [
@@ -72,10 +82,14 @@ fn problems(input: &NetmapInput, node: &Node, now: Timestamp) -> Vec<String> {
             input.state.lock().locks_out(node),
             "Tailnet Lock keeps it out. Ask an administrator to sign it.",
         ),
+        (
+            postures.is_some_and(|failed| failed.is_partial),
+            "It may fail postures that are not listed here. Ask an administrator.",
+        ),
     ];
     let known = causes.into_iter().filter(|cause| cause.0).map(|cause| cause.1.to_owned());
-    let postures = input.engine.failed_postures(node.id);
-    known.chain(postures.iter().map(posture_problem)).collect()
+    let shown = postures.into_iter().flat_map(|failed| &failed.shown);
+    known.chain(shown.map(posture_problem)).collect()
 }
 
 fn posture_problem(posture: &FailedPosture) -> String {

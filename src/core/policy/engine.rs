@@ -15,6 +15,7 @@ use hydrascale_types::NodeId;
 use hydrascale_types::tailcfg::{CapMap, FilterRule, SshPolicy};
 use ipnet::IpNet;
 
+pub use self::reach::FailedPostures;
 use super::budget::allowance::Allowance;
 use super::document::Document;
 use super::funnel::Funnel;

@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hydrascale_types::NodeId;
+use hydrascale_types::{Meter, NodeId, UserId};
 
 use super::Engine;
+use crate::budget::strings_bytes;
 use crate::explain::FailedPosture;
+use crate::node_table::policy_node::PolicyNode;
 use crate::plan::term::Term;
 use crate::plan::{Rule, Target};
 use crate::selector::Selector;
@@ -14,6 +16,18 @@ use crate::sets::node_set::NodeSet;
 
 /// Maximum number of failed postures of one node. A response lists them for all nodes of a user.
 const FAILED_POSTURES_MAX: usize = 8;
+
+/// Maximum size of the posture conditions that are tested for all nodes of a user.
+const TESTED_BYTES_MAX: u64 = 32 << 20;
+
+/// Postures because of which rules for the owner of a node do not apply to it.
+#[derive(Debug)]
+pub struct FailedPostures {
+    /// The first of them, by name.
+    pub shown: Vec<FailedPosture>,
+    /// True if a limit left postures untested.
+    pub is_partial: bool,
+}
 
 impl Engine {
     /// Returns the peers on which a rule opens a port for one of the sources, apart from rules with
@@ -43,27 +57,54 @@ impl Engine {
         self.table.nodes_at(&found.intersection(&peers)).map(|node| node.id).collect()
     }
 
-    /// Returns the first postures because of which rules for the owner of a node do not apply to it.
-    pub fn failed_postures(&self, id: NodeId) -> Vec<FailedPosture> {
-        let node = self.table.index(id).and_then(|index| self.table.node(index));
-        let names = &self.document.names;
-        let users = &self.table.users;
-        let mut tested = BTreeSet::new();
-        let failed = self.plan.terms.iter().filter_map(|term| {
-            let (Term::Named(selector, postures), Some(node)) = (term, node) else {
+    /// Returns the failed postures of each node of a user.
+    pub fn failed_postures(&self, user: UserId) -> BTreeMap<NodeId, FailedPostures> {
+        let lists = self.posture_lists(user);
+        let meter = Meter::new("tested_bytes", TESTED_BYTES_MAX);
+        let nodes = self.table.owned(user).iter().filter_map(|index| self.table.node(*index));
+        nodes.map(|node| (node.id, self.test_postures(node, &lists, &meter))).collect()
+    }
+
+    /// Returns the lists of postures in the rules for a user.
+    fn posture_lists(&self, user: UserId) -> BTreeSet<&[String]> {
+        let (names, users) = (&self.document.names, &self.table.users);
+        let lists = self.plan.terms.iter().filter_map(|term| {
+            let Term::Named(selector, postures) = term else {
                 return None;
             };
-            let owner = Owner::User(users.user(node.owner?)?);
-            let is_meant = !postures.is_empty()
+            let owner = Owner::User(users.user(user)?);
+            let applies = !postures.is_empty()
                 && (*selector == Selector::Any || owner.matches_now(selector, names, users));
-            if !is_meant || !tested.insert(postures) {
-                return None;
-            }
-            FailedPosture::nearest(postures, names, node)
-                .filter(|posture| !posture.conditions.is_empty())
+            applies.then_some(postures.as_slice())
         });
-        let listed = failed.take(FAILED_POSTURES_MAX);
-        let by_name = BTreeMap::from_iter(listed.map(|posture| (posture.name.clone(), posture)));
-        by_name.into_values().collect()
+        lists.collect()
+    }
+
+    fn test_postures(
+        &self,
+        node: &PolicyNode,
+        lists: &BTreeSet<&[String]>,
+        meter: &Meter,
+    ) -> FailedPostures {
+        let names = &self.document.names;
+        let mut by_name = BTreeMap::new();
+        let mut untested = lists.iter().copied();
+        while by_name.len() < FAILED_POSTURES_MAX
+            && !meter.is_exceeded()
+            && let Some(list) = untested.next()
+        {
+            let postures = list.iter().filter_map(|name| names.postures.get(name));
+            let conditions = postures.flat_map(|posture| &posture.conditions);
+            meter.add(
+                strings_bytes(list) + strings_bytes(conditions.map(|condition| &condition.text)),
+            );
+            let failed = FailedPosture::nearest(list, names, node)
+                .filter(|posture| !posture.conditions.is_empty());
+            by_name.extend(failed.map(|posture| (posture.name.clone(), posture)));
+        }
+        FailedPostures {
+            shown: by_name.into_values().collect(),
+            is_partial: untested.next().is_some(),
+        }
     }
 }

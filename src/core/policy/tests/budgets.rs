@@ -278,7 +278,21 @@ fn a_node_that_fails_many_postures_lists_only_the_first() {
             |name| json!({"src": ["alice@"], "srcPosture": [name], "dst": ["*"], "ip": ["22"]}),
         ));
     let engine = stored(&office(), json!({"postures": postures, "grants": grants}));
-    assert_eq!(engine.failed_postures(NodeId(2)).len(), 8);
+    let failed = &engine.failed_postures(office().nodes[1].owner.unwrap())[&NodeId(2)];
+    assert_eq!((failed.shown.len(), failed.is_partial), (8, true));
+}
+
+#[test]
+fn nodes_whose_postures_were_not_tested_are_marked() {
+    let mut office = office();
+    let last = add_nodes(&mut office, 3, 500);
+    let policy = json!({
+        "postures": {"posture:long": vec!["node:os == 'linux'"; 1000]},
+        "grants": [{"src": ["mallory@"], "srcPosture": ["posture:long"], "dst": ["*"], "ip": ["22"]}],
+    });
+    let failed = stored(&office, policy).failed_postures(office.nodes[2].owner.unwrap());
+    let results = [3, last].map(|id| &failed[&NodeId(id)]);
+    assert_eq!(results.map(|node| (node.shown.len(), node.is_partial)), [(1, false), (0, true)]);
 }
 
 #[test]
