@@ -66,6 +66,9 @@ pub fn explain(
     }
     let (answers, unjudged_pairs) =
         answer_pairs(context, &rulebook, question, &sources, &destinations);
+    if answers.is_empty() && unjudged_pairs > 0 {
+        return Err(at(Part::Src)(ExplainErrorReason::TooManyCandidates));
+    }
     if answers.is_empty() {
         return Err(at(Part::Dst)(ExplainErrorReason::Same));
     }
@@ -93,12 +96,21 @@ fn answer_pairs(
     // The first pair can be a node with itself.
     let tried = (EFFORT_MAX / effort.max(1)).clamp(2, PAIRS_MAX);
     let pairs = sources.iter().flat_map(|src| destinations.iter().map(move |dst| (src, dst)));
-    let answers = pairs.take(tried).filter_map(|(src, dst)| {
-        let finding = rulebook.find(src, dst, question.connection);
-        let way = Way::of(context, src, dst, question.connection, &finding)?;
-        Some(Answer::of(&way, finding, all == 1))
-    });
-    (answers.collect(), all.saturating_sub(tried))
+    let mut unjudged = all.saturating_sub(tried);
+    let answers = pairs
+        .take(tried)
+        .filter_map(|(src, dst)| {
+            let finding = rulebook.find(src, dst, question.connection);
+            let way = Way::of(context, src, dst, question.connection, &finding)?;
+            // Without a rule, the choice of the router does not matter.
+            if way.has_untried_senders && !finding.allowing.is_empty() {
+                unjudged += 1;
+                return None;
+            }
+            Some(Answer::of(&way, finding, all == 1))
+        })
+        .collect();
+    (answers, unjudged)
 }
 
 /// Returns the effort of finding the routers for one pair. Only an end that is not a node needs them.

@@ -47,6 +47,8 @@ pub(super) struct Way<'a> {
     pub(super) offers: Vec<Offer<'a>>,
     /// Addresses of the destination that a packet reaches.
     pub(super) reached: Vec<IpAddr>,
+    /// True if the real sender may be a router beyond [`SENDERS_MAX`].
+    pub(super) has_untried_senders: bool,
 }
 
 impl<'a> Way<'a> {
@@ -67,9 +69,10 @@ impl<'a> Way<'a> {
             receiver: Carrier::of(context, dst)?,
             offers: Vec::new(),
             reached: Vec::new(),
+            has_untried_senders: false,
         };
         if let Carrier::Router(address, offer) = &mut way.sender {
-            *offer = primary_offer(context, *address, way.receiver);
+            (*offer, way.has_untried_senders) = primary_offer(context, *address, way.receiver);
         }
         if let Carrier::Router(address, _) = way.receiver {
             way.offers = offers(context, address);
@@ -284,11 +287,12 @@ fn offers(context: NodeContext<'_>, address: IpAddr) -> Vec<Offer<'_>> {
 
 /// Returns the subnet route by which packets from an address enter the tailnet, or the best
 /// candidate. Of several regional primaries, a receiver accepts packets only from its own.
+/// The flag is true if none was accepted and some were not tried.
 fn primary_offer<'a>(
     context: NodeContext<'a>,
     address: IpAddr,
     receiver: Carrier<'_>,
-) -> Option<Offer<'a>> {
+) -> (Option<Offer<'a>>, bool) {
     let mut way_back = BTreeMap::new();
     let mut is_accepted = |sender: &Node| {
         let receiver = match receiver {
@@ -315,11 +319,13 @@ fn primary_offer<'a>(
     });
     let best = subnets.first().copied();
     if !input.state.routes_regionally() {
-        return best;
+        return (best, false);
     }
-    if subnets.len() > SENDERS_MAX && !matches!(receiver, Carrier::Own(_)) {
+    let is_truncated = subnets.len() > SENDERS_MAX && !matches!(receiver, Carrier::Own(_));
+    if is_truncated {
         subnets.sort_by_key(|offer| input.primary(offer.node.id).is_empty());
         subnets.truncate(SENDERS_MAX);
     }
-    subnets.into_iter().find(|offer| is_accepted(offer.node)).or(best)
+    let accepted = subnets.into_iter().find(|offer| is_accepted(offer.node));
+    (accepted.or(best), is_truncated && accepted.is_none())
 }

@@ -5,7 +5,7 @@ mod oracle;
 
 use hydrascale_policy::explain::Question;
 use hydrascale_proto::state::v1 as pb;
-use hydrascale_state::testing::op;
+use hydrascale_state::testing::{large_router, op};
 use hydrascale_types::NodeId;
 use ipnet::IpNet;
 use serde_json::{Value, json};
@@ -211,7 +211,7 @@ fn pairs_and_lists_are_limited() {
 #[test]
 fn many_routes_reduce_the_number_of_pairs_that_are_evaluated() {
     let mut net = Netmaps::new();
-    for command in (1..=10).flat_map(|id| op::large_router(id, "bob", 3000)) {
+    for command in (1..=10).flat_map(|id| large_router(id, "bob", 3000)) {
         net.ok(command);
     }
     for device in 11..=30 {
@@ -219,6 +219,24 @@ fn many_routes_reduce_the_number_of_pairs_that_are_evaluated() {
     }
     net.take_delta();
     assert!(ask(&net, "alice@", "10.11.0.1").unwrap().unjudged_pairs > 0);
+}
+
+#[test]
+fn a_connection_is_not_called_blocked_if_routers_of_its_source_were_not_tried() {
+    let verdict = |routers: u64| {
+        let mut net = Netmaps::new();
+        net.ok(op::change_setting("node.routes.regional", Some(1)));
+        for command in (1..=routers).flat_map(|id| large_router(id, "bob", 1)) {
+            net.ok(command);
+        }
+        net.set_policy(
+            r#"{"grants": [{"src": ["10.0.0.0/24"], "dst": ["10.9.0.1"], "ip": ["*"]}]}"#,
+        );
+        net.take_delta();
+        ask(&net, "10.0.0.1", "10.9.0.1:22").map(|explained| explained.verdict)
+    };
+    assert_eq!(verdict(32), Ok(Verdict::Blocked));
+    assert!(verdict(33).unwrap_err().contains("too many nodes or routers"));
 }
 
 /// Returns a tailnet in which alice may reach these destinations.

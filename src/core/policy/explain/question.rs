@@ -164,6 +164,9 @@ pub enum ExplainErrorReason {
     /// No rule applies: the source is the destination, or is its router or host.
     #[error("no rule applies: the source is the destination itself, or is its router or host")]
     Same,
+    /// The limits of an explanation were reached before any pair had an answer.
+    #[error("the source has too many nodes or routers to try them all: give one of them")]
+    TooManyCandidates,
     /// Invalid port.
     #[error("invalid port {0:?}: give one number from 1 to 65535")]
     Port(String),
