@@ -41,6 +41,11 @@ impl NetmapInput {
     /// Returns false if all connections that need the access of a request end with it. A client checks
     /// its filter only when a TCP connection opens, so one to a node that stays a peer can last.
     pub fn connections_can_outlast(&self, request: u64) -> bool {
+        self.can_outlast_within(request, &Meter::new("compared_bytes", COMPARED_BYTES_MAX))
+    }
+
+    /// Beyond the budget, filters are assumed to differ, so that no warning is lost.
+    fn can_outlast_within(&self, request: u64, meter: &Meter) -> bool {
         let Some((user, _)) = self.state.access_request(request) else {
             return false;
         };
@@ -51,7 +56,6 @@ impl NetmapInput {
         let own = BTreeSet::from_iter(self.state.nodes_by_user(user.id).map(|node| node.id));
         let difference = Difference::of(&without, &with);
         let mut staying = BTreeSet::from_iter(without.viewers(&own)).into_iter();
-        let meter = Meter::new("compared_bytes", COMPARED_BYTES_MAX);
         let may_differ = |peer| {
             meter.add(with.filter_bytes_max(peer).saturating_add(with.rule_count()));
             meter.is_exceeded() || with.filter(peer) != without.filter(peer)
@@ -63,5 +67,31 @@ impl NetmapInput {
                     && difference.may_change_filter(&with, peer)
                     && may_differ(peer)
             })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_state::testing::op;
+
+    use super::*;
+    use crate::testing::Netmaps;
+
+    const POLICY: &str = r#"{"groups": {"group:db": [], "group:leads": ["bob@"]},
+        "grants": [{"src": ["alice@", "group:db"], "dst": ["bob@"], "ip": ["22"]}]}"#;
+
+    #[test]
+    fn filters_that_are_too_large_to_compare_cause_a_warning() {
+        let mut net = Netmaps::new();
+        net.join(1, 11, "alice").unwrap();
+        net.join(2, 12, "bob").unwrap();
+        net.set_policy(POLICY);
+        net.ok(op::requestable("group:db"));
+        net.ok(op::grant_access(1, "group:db", 60_000));
+        net.take_delta();
+        let request = net.state.user(UserId(1)).unwrap().access[0].id;
+        let input = net.netmap_input();
+        assert!(!input.connections_can_outlast(request));
+        assert!(input.can_outlast_within(request, &Meter::new("compared_bytes", 0)));
     }
 }

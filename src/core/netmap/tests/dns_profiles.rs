@@ -118,3 +118,17 @@ fn a_group_without_a_profile_or_a_rule_has_no_audience() {
     net.set_policy(&POLICY.replace("group:all", "group:unused"));
     assert_eq!(net.take_delta().audience(), Audience::Nodes(Vec::new()));
 }
+
+#[test]
+fn a_change_of_more_users_than_are_compared_sends_the_right_profiles() {
+    let mut net = tailnet();
+    net.ok(profile("group:eng", 1));
+    net.take_delta();
+    for number in 0..300 {
+        net.ok(op::create_user(&format!("user{number}")));
+    }
+    net.ok(op::rename_user(2, "alice1"));
+    let [alice, bob] = sent(&mut net);
+    assert_eq!(alice, None);
+    assert_eq!(addresses(&bob.unwrap().resolvers), "192.0.2.1");
+}
