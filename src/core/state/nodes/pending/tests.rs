@@ -287,3 +287,18 @@ fn an_election_does_not_compare_all_routers_of_all_subnets() {
         assert_eq!(txn.state.primary_router(subnet), Some(NodeId(70)));
     }
 }
+
+#[test]
+fn a_large_election_does_not_leave_a_subnet_with_an_offline_primary() {
+    let mut net = Routers::new(79, 1024);
+    // The preferred router lacks the last subnets.
+    for op in large_router(81, "bob", 900) {
+        assert!(!is_refused(&net.apply(op)));
+    }
+    net.apply(op::set_router_priority(81, 1));
+    net.apply(op::replica_up(1, 1));
+    net.apply(op::open_stream(81, 1, 1));
+    net.apply(op::open_stream(70, 1, 1));
+    let primaries = net.0.subnets().into_iter().filter_map(|subnet| net.0.primary_router(subnet));
+    assert_eq!(BTreeSet::from_iter(primaries), BTreeSet::from([NodeId(70), NodeId(81)]));
+}

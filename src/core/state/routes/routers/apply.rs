@@ -7,7 +7,7 @@ use hydrascale_proto::state::v1::{RouterRow, SetRouterHealth};
 use hydrascale_types::{NodeId, Timestamp};
 use ipnet::IpNet;
 
-use super::{CANDIDATES, Primary};
+use super::{Availability, CANDIDATES, Primary};
 use crate::apply::result::{OpResult, done};
 use crate::apply::txn::Txn;
 use crate::apply::work::ITEM_STEPS;
@@ -124,9 +124,9 @@ impl Txn<'_> {
     pub(super) fn elect(&mut self, subnets: BTreeSet<IpNet>, before: &State) {
         let mut ranks = BTreeMap::new();
         let mut scans_left = if self.ctx.level >= LEVEL_0_2 { SCANNED_MAX } else { usize::MAX };
-        let mut last_elected = None;
+        let mut best_online = None;
         let mut has_unknown_primary = false;
-        for prefix in subnets {
+        for &prefix in &subnets {
             let is_partial = scans_left == 0 && self.state.is_crowded(prefix);
             let index = &self.state.index.routers_by_subnet;
             let limit = if is_partial { CANDIDATES } else { usize::MAX };
@@ -134,8 +134,10 @@ impl Txn<'_> {
             scans_left = scans_left.saturating_sub(routers.len().saturating_sub(CANDIDATES));
             let current = if is_partial {
                 let stored = before.primaries.get(&prefix).map(|primary| primary.node_id);
-                // The subnets of one site have the same routers, so the last winner is the best one.
-                let known = stored.into_iter().chain(last_elected);
+                let best = best_online.get_or_insert_with(|| {
+                    self.best_online_routers(subnets.range(prefix..).copied().collect())
+                });
+                let known = stored.into_iter().chain(best.get(&prefix).copied());
                 routers.extend(known.filter(|id| index.contains(prefix, *id)));
                 stored.filter(|id| !before.index.pending.contains(id))
             } else {
@@ -147,7 +149,6 @@ impl Txn<'_> {
                 let rank = *ranks.entry(*id).or_insert_with(|| self.state.router_rank(*id));
                 (rank.health(), rank.priority, Some(*id) != current, rank, *id)
             });
-            last_elected = elected.or(last_elected);
             has_unknown_primary |= is_partial && (current.is_none() || elected.is_none());
             self.store_primary(prefix, elected.filter(|_| is_partial || routers.len() > 1));
             if elected != current {
@@ -161,6 +162,32 @@ impl Txn<'_> {
                 self.announce_routes(id);
             }
         }
+    }
+
+    /// Returns the best online router of each subnet that has one. It reads the routes of the best
+    /// routers first, so it usually stops after a few, and never reads those of offline routers.
+    fn best_online_routers(&self, mut subnets: BTreeSet<IpNet>) -> BTreeMap<IpNet, NodeId> {
+        self.work.add(self.state.index.offering_routes.len() * ITEM_STEPS);
+        let ranked: BTreeMap<_, _> = self
+            .state
+            .nodes_offering_routes()
+            .filter(|node| node.is_authorized())
+            .map(|node| ((self.state.router_rank(node.id), node.id), node))
+            .collect();
+        let mut best = BTreeMap::new();
+        for ((rank, id), node) in ranked {
+            if subnets.is_empty() || rank.availability >= Availability::Offline {
+                break;
+            }
+            self.work.add(node.approved_routes.len());
+            for route in &node.approved_routes {
+                if subnets.contains(route) && node.hostinfo.advertises(route) {
+                    subnets.remove(route);
+                    best.insert(*route, id);
+                }
+            }
+        }
+        best
     }
 
     fn store_primary(&mut self, prefix: IpNet, router: Option<NodeId>) {
