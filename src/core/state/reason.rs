@@ -509,6 +509,8 @@ hydrascale_machine::reasons! {
     too_many_requestable_groups(max) "at most {max} groups can be requestable: delete one";
     too_many_routes(routes, max) "{routes} routes are more than {max}";
     too_many_scim_groups(max) "the limit of {max} groups is exceeded; provision fewer";
+    too_many_scim_logins(max)
+        "{max} other accounts have the same sub or oid claim; give each account its own at the provider";
     too_many_scim_members(max)
         "the limit of {max} members in all groups is exceeded; provision fewer";
     too_many_scim_users(max) "the limit of {max} users is exceeded; provision fewer";

@@ -29,7 +29,8 @@ pub(crate) const OPERATION_STEPS_MAX: u64 = 10_000_000;
 pub(crate) const ROW_STEPS: usize = 200;
 /// Cost of an item that is parsed, formatted or indexed.
 pub(crate) const ITEM_STEPS: usize = 10;
-const BYTES_PER_STEP: usize = 8;
+/// Bytes that one step copies or encodes.
+pub(crate) const BYTES_PER_STEP: usize = 8;
 
 /// Work done so far. Rolling an operation back does not undo it.
 pub(crate) struct Work {

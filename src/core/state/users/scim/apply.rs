@@ -1,5 +1,6 @@
 //! SCIM users and groups.
 
+mod limits;
 mod links;
 #[cfg(test)]
 mod tests;
@@ -100,6 +101,7 @@ impl Txn<'_> {
         } else if affected.is_empty() {
             return Ok(done(op.id));
         }
+        self.check_group_change(provider, &(&affected - &removed))?;
         group.modified_at_ms = self.now().unix_ms();
         self.put(group.clone());
         for user in added.union(&removed) {

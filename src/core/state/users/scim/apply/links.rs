@@ -28,6 +28,7 @@ impl Txn<'_> {
                 self.delete_scim_login(&old);
             }
         }
+        self.check_shared_subjects(&login)?;
         self.link(provider, &mut login, true)?;
         self.put_with_access(provider, &login, user)
     }
@@ -186,8 +187,9 @@ impl Txn<'_> {
             groups.extend(ids.filter_map(|id| directory.group(*id)).flat_map(policy_names));
         }
         if !provider.roles.is_empty() {
+            let names = BTreeSet::from_iter(&groups);
             let mut roles = provider.roles.iter();
-            let held = roles.find(|role| role.groups.iter().any(|name| groups.contains(name)));
+            let held = roles.find(|role| role.groups.iter().any(|name| names.contains(name)));
             let role = held.and_then(|held| UserRole::try_from(held.role).ok());
             user.role = role.unwrap_or(UserRole::Member);
         }
