@@ -22,7 +22,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tracing::{Instrument, Span};
 
-use self::entry::{inner_op, send};
+use self::entry::{inner_op, send, send_revocations};
 use self::log_share::LogShare;
 use self::transfer::{LARGE_BYTES, TransferShare};
 use super::consensus::Consensus;
@@ -284,8 +284,12 @@ impl Batcher {
             self.sent_at = sent_at;
             let sending = async move {
                 let size = batch.len();
-                send(&*consensus, batch, share.account(kind), &metrics).await;
-                drop(slot);
+                if kind == Queue::Revocation {
+                    send_revocations(&*consensus, batch, slot, &share, &metrics).await;
+                } else {
+                    send(&*consensus, batch, share.account(kind), &metrics).await;
+                    drop(slot);
+                }
                 Commit { size, time: sent_at.elapsed() }
             };
             in_flight.spawn(sending.instrument(span));

@@ -6,14 +6,21 @@ use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::outcome;
 use hydrascale_raft::FEATURE_LEVELS;
-use hydrascale_state::{decode_outcome, is_entry_full, is_operation_too_large, required_level};
+use hydrascale_state::{
+    Queue, decode_outcome, is_entry_full, is_operation_too_large, required_level,
+};
 use prost::Message;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::sleep;
 
 use super::QueuedProposal;
+use super::log_share::LogShare;
 use crate::consensus::Consensus;
 use crate::error::ProposeError;
 use crate::metrics::{ClusterMetrics, Limit};
+
+/// An operation that is not applied yet, and the channel for its result.
+type Unsent = (Op, oneshot::Sender<Result<pb::Done, ProposeError>>);
 
 /// Sends a batch. The operations that an entry had no budget for follow in another entry, which
 /// queues behind the entries of other tailnets.
@@ -25,33 +32,85 @@ pub(super) async fn send(
 ) {
     let _reservations =
         Vec::from_iter(batch.iter_mut().filter_map(|queued| queued.reservation.take()));
-    let (mut ops, mut answers): (Vec<Op>, Vec<_>) =
-        batch.into_iter().map(|queued| (queued.op, queued.done)).unzip();
-    while !ops.is_empty() {
-        let command = into_command(std::mem::take(&mut ops));
-        let mut outcomes = split(commit(consensus, &command).await, answers.len()).into_iter();
-        for (op, answer) in into_ops(command, answers.len()).zip(std::mem::take(&mut answers)) {
-            let result = outcomes.next().unwrap_or_else(no_result);
-            if let Err(ProposeError::Refused(refusal)) = &result {
-                if is_entry_full(refusal) {
-                    metrics.limit_hit(Limit::EntrySteps);
-                    ops.push(op);
-                    answers.push(answer);
-                    continue;
-                }
-                if is_operation_too_large(refusal) {
-                    metrics.limit_hit(Limit::OperationSteps);
-                }
-            }
-            metrics.command_ended(inner_op(&op).name(), result.as_ref().err());
-            // The caller may have stopped waiting.
-            let _ = answer.send(result);
-        }
-        if !ops.is_empty() && !account.debt().is_zero() {
-            metrics.limit_hit(Limit::LogShare);
-            sleep(account.debt()).await;
+    let mut rest = send_entry(consensus, unsent(batch), metrics).await;
+    while !rest.is_empty() {
+        pay_debt(account, metrics).await;
+        rest = send_entry(consensus, rest, metrics).await;
+    }
+}
+
+/// Like [`send`], but only the first entry holds the `slot` of the queue, so that later revocations
+/// do not expire there. The further entries of all batches take turns.
+pub(super) async fn send_revocations(
+    consensus: &dyn Consensus,
+    batch: Vec<QueuedProposal>,
+    slot: OwnedSemaphorePermit,
+    share: &LogShare,
+    metrics: &ClusterMetrics,
+) {
+    let mut rest = send_entry(consensus, unsent(batch), metrics).await;
+    drop(slot);
+    // The actor with the fewest operations goes first.
+    let actors = Vec::from_iter(rest.iter().map(|(op, _)| actor_of(op).to_owned()));
+    rest.sort_by_cached_key(|(op, _)| actors.iter().filter(|actor| *actor == actor_of(op)).count());
+    while !rest.is_empty() {
+        let _turn = share.continued_revocations.lock().await;
+        pay_debt(share.account(Queue::Revocation), metrics).await;
+        // Without a slot, only the number of waiting callers limits the backlog.
+        rest.retain(|(_, answer)| !answer.is_closed());
+        if !rest.is_empty() {
+            rest = send_entry(consensus, rest, metrics).await;
         }
     }
+}
+
+fn unsent(batch: Vec<QueuedProposal>) -> Vec<Unsent> {
+    batch.into_iter().map(|queued| (queued.op, queued.done)).collect()
+}
+
+/// Returns the actor of an audited operation, and an empty string for the system.
+fn actor_of(op: &Op) -> &str {
+    let Op::Audited(audited) = op else {
+        return "";
+    };
+    audited.entry.as_ref().map_or("", |entry| entry.actor.as_str())
+}
+
+async fn pay_debt(account: &Account, metrics: &ClusterMetrics) {
+    let debt = account.debt();
+    if !debt.is_zero() {
+        metrics.limit_hit(Limit::LogShare);
+        sleep(debt).await;
+    }
+}
+
+/// Sends one entry, and returns the operations that it had no budget for.
+async fn send_entry(
+    consensus: &dyn Consensus,
+    batch: Vec<Unsent>,
+    metrics: &ClusterMetrics,
+) -> Vec<Unsent> {
+    let (ops, answers): (Vec<Op>, Vec<_>) = batch.into_iter().unzip();
+    let command = into_command(ops);
+    let mut outcomes = split(commit(consensus, &command).await, answers.len()).into_iter();
+    let mut rest = Vec::new();
+    for (op, answer) in into_ops(command, answers.len()).zip(answers) {
+        let result = outcomes.next().unwrap_or_else(no_result);
+        if let Err(ProposeError::Refused(refusal)) = &result {
+            if is_entry_full(refusal) {
+                metrics.limit_hit(Limit::EntrySteps);
+                rest.push((op, answer));
+                continue;
+            }
+            if is_operation_too_large(refusal) {
+                metrics.limit_hit(Limit::OperationSteps);
+            }
+        }
+        metrics.command_ended(inner_op(&op).name(), result.as_ref().err());
+        // The caller may have stopped waiting.
+        let _ = answer.send(result);
+    }
+    rest
 }
 
 async fn commit(

@@ -26,6 +26,8 @@ pub(crate) struct LogShare {
     reports: QueueShare,
     /// The leader's ticks, which continue large jobs.
     pub(crate) ticks: Account,
+    /// Held while a batch of revocations sends a further entry.
+    pub(super) continued_revocations: tokio::sync::Mutex<()>,
 }
 
 #[derive(Default)]

@@ -8,7 +8,7 @@ use hydrascale_types::ReplicaId;
 use parking_lot::Mutex;
 use prost::Message;
 
-use super::super::{Cluster, Machine, ReadError};
+use super::super::{AuditEvent, Cluster, Machine, ReadError};
 use super::*;
 
 /// Log that records proposed entries and answers one for each permit of `gate`.
@@ -16,6 +16,8 @@ struct Gated {
     gate: Semaphore,
     seen: Mutex<Vec<Bytes>>,
     without_leader: Mutex<Option<Duration>>,
+    /// Number of operations that an entry has budget for.
+    budget: Mutex<usize>,
 }
 
 impl Gated {
@@ -24,6 +26,7 @@ impl Gated {
             gate: Semaphore::new(open),
             seen: Mutex::default(),
             without_leader: Mutex::default(),
+            budget: Mutex::new(usize::MAX),
         })
     }
 
@@ -46,10 +49,17 @@ impl Consensus for Gated {
         async move {
             self.gate.acquire().await.unwrap().forget();
             let done = || pb::Outcome { result: Some(outcome::Result::Done(pb::Done::default())) };
+            let full = || {
+                let refusal = pb::Refusal { reason: "entry_full".to_owned(), ..Default::default() };
+                pb::Outcome { result: Some(outcome::Result::Refusal(refusal)) }
+            };
+            let budget = *self.budget.lock();
             let outcome = match pb::Command::decode(command).unwrap().op {
                 Some(Op::Batch(batch)) => pb::Outcome {
                     result: Some(outcome::Result::Batch(pb::BatchOutcome {
-                        outcomes: batch.commands.iter().map(|_| done()).collect(),
+                        outcomes: (0..batch.commands.len())
+                            .map(|index| if index < budget { done() } else { full() })
+                            .collect(),
                     })),
                 },
                 _ => done(),
@@ -343,4 +353,35 @@ async fn writers_far_from_the_leader_do_not_wait_for_each_other() {
         sleep(Duration::from_millis(3)).await;
     }
     assert_eq!(log.entries()[1..], [1; 64]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_revocation_does_not_expire_behind_revocations_that_each_fill_an_entry() {
+    // The owner's revocation is the last one of a batch in flight, or finds no free slot.
+    let capacity = IN_FLIGHT_MAX * BATCH_OPS_MAX;
+    for flood in [capacity - 1, capacity] {
+        let log = Gated::new(0);
+        *log.budget.lock() = 1;
+        let cluster = cluster(&log);
+        let mut tasks = JoinSet::new();
+        for actor in std::iter::repeat_n("thief", flood).chain(["owner"]) {
+            let cluster = cluster.clone();
+            let event = AuditEvent {
+                actor: actor.to_owned(),
+                source: None,
+                action: "test".to_owned(),
+                target: String::new(),
+            };
+            tasks.spawn(async move {
+                cluster.propose_audited(op::delete_node(1), event).await.map(|_| actor)
+            });
+        }
+        let mut served = Vec::new();
+        for _ in 0..16 {
+            sleep(Duration::from_millis(500)).await;
+            log.gate.add_permits(1);
+            served.push(tasks.join_next().await.unwrap().unwrap().unwrap());
+        }
+        assert!(served.contains(&"owner"), "after {flood} revocations");
+    }
 }
