@@ -24,6 +24,11 @@ const NODE_BYTES: u64 = 1536;
 const ADDRESS_BYTES: u64 = 36;
 /// An approved route, with its text and its entries in two indexes.
 const APPROVED_ROUTE_BYTES: u64 = 192;
+/// An approved route in the compiled policy, where each term and visibility class can have a bit
+/// for it. This covers 32,768 of them.
+const COMPILED_ROUTE_BYTES: u64 = 4096;
+/// Number of routes of a node without that cost, so that an ordinary router fits into one block.
+const ORDINARY_ROUTES: usize = 4;
 /// Cost of a value that is kept both encoded and decoded, as a multiple of its encoding.
 const DECODED_FACTOR: u64 = 3;
 
@@ -70,6 +75,7 @@ footprints! {
 impl Footprint for Node {
     fn heap_bytes(&self) -> u64 {
         let approved = APPROVED_ROUTE_BYTES * self.approved_routes.len() as u64;
+        let compiled = self.approved_routes.len().saturating_sub(ORDINARY_ROUTES) as u64;
         let learned = self.learned.as_deref();
         let bytes = NODE_BYTES
             + fields!(self: hostname, given_name, hostinfo, tags)
@@ -77,6 +83,7 @@ impl Footprint for Node {
             + allocation(self.hostinfo_json.len())
             + addresses(self.endpoints.len() + self.withdrawn_routes.len())
             + approved.max(self.routes_as_written.heap_bytes())
+            + COMPILED_ROUTE_BYTES * compiled
             + learned.map_or(0, |known| addresses(known.routes.len()) + known.domains.heap_bytes())
             + self.attributes.0.heap_bytes();
         bytes.next_multiple_of(NODE_BLOCK_BYTES)

@@ -2,7 +2,7 @@
 
 use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{self, Command, Quota, QuotaValue};
-use hydrascale_state::testing::{login, op};
+use hydrascale_state::testing::{large_router, login, op};
 use hydrascale_state::{State, required_level};
 
 use super::{ACME, Cluster, with_node};
@@ -23,6 +23,15 @@ fn large_keys_cannot_fill_the_memory_within_the_quota_of_keys() {
     assert!(*acme(&cluster) == before);
     cluster.ok(ACME, v1::DeleteApiKey { key_id: 1 });
     cluster.ok(ACME, large_key(2));
+}
+
+#[test]
+fn approved_routes_count_with_their_memory_in_the_compiled_policy() {
+    let mut cluster = with_quota(4 << 20);
+    let [_, many] = large_router(FIRST_ID, "ann", 1024);
+    assert!(cluster.refusal(ACME, many).contains("stored_bytes"));
+    let [_, fewer] = large_router(FIRST_ID, "ann", 256);
+    cluster.ok(ACME, fewer);
 }
 
 #[test]
