@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hydrascale_state::secret::{AuthId, SecretKind, SecretText};
 use hydrascale_state::{FIRST_TAILNET_NAME, Locator, State};
-use hydrascale_tailnets::{CallerRoute, LoginOrigin, Tailnets, has_issued, new_auth_id};
-use hydrascale_types::tailcfg::RegisterRequest;
+use hydrascale_tailnets::{
+    CallerRoute, DeviceRoute, LoginOrigin, Tailnets, has_issued, new_auth_id,
+};
+use hydrascale_types::tailcfg::{AuthSecret, RegisterAuth, RegisterRequest};
 use hydrascale_types::{MachineKey, NodeKey, TailnetId, Timestamp};
 
 /// Everything that clients and callers may still present.
@@ -14,6 +16,8 @@ pub(super) struct History {
     names: BTreeSet<String>,
     devices: BTreeSet<(MachineKey, NodeKey)>,
     credentials: BTreeSet<(SecretKind, String)>,
+    auth_keys: BTreeSet<String>,
+    oauth_clients: BTreeSet<String>,
     logins: BTreeMap<TailnetId, AuthId>,
 }
 
@@ -25,6 +29,8 @@ impl History {
         let tokens =
             state.oauth_tokens().map(|token| (SecretKind::OauthToken, token.prefix.clone()));
         self.credentials.extend(keys.chain(tokens));
+        self.auth_keys.extend(state.pre_auth_keys().map(|key| key.prefix.clone()));
+        self.oauth_clients.extend(state.oauth_clients().map(|client| client.id.clone()));
         self.logins.insert(state.id(), new_auth_id(state, 1));
     }
 
@@ -35,7 +41,14 @@ impl History {
             for (kind, prefix) in &self.credentials {
                 check_caller(all, &SecretText::with_prefix(*kind, prefix, &[0; 32]), name)?;
             }
+            for prefix in &self.auth_keys {
+                check_auth_key(all, prefix, name)?;
+            }
+            for client in &self.oauth_clients {
+                check_oauth_client(all, client, name)?;
+            }
             for (machine, key) in &self.devices {
+                check_map_request(all, *key, name)?;
                 let usual = RegisterRequest { node_key: *key, ..Default::default() };
                 let expired = RegisterRequest {
                     node_key: new_key(1),
@@ -76,6 +89,59 @@ fn check_caller(all: &Tailnets, secret: &SecretText, name: Option<&str>) -> Resu
     is_correct
         .then_some(())
         .ok_or_else(|| format!("routing: {locator:?} at {name:?} gets {route:?}"))
+}
+
+fn check_map_request(all: &Tailnets, key: NodeKey, name: Option<&str>) -> Result<(), String> {
+    let route = all.route_node(key, name);
+    is_device_route_correct(all, route, &Locator::Node(key), name)
+        .then_some(())
+        .ok_or_else(|| format!("routing: a map request of {key:?} at {name:?} gets {route:?}"))
+}
+
+/// Registers a new device with an auth key.
+fn check_auth_key(all: &Tailnets, prefix: &str, name: Option<&str>) -> Result<(), String> {
+    let kind = SecretKind::PreAuthKey;
+    let text = SecretText::with_prefix(kind, prefix, &[0; 32]).expose().as_str().to_owned();
+    // No client can present a generated key whose prefix is malformed.
+    if !SecretText::parse(kind, &text).is_ok_and(|parsed| parsed.prefix() == prefix) {
+        return Ok(());
+    }
+    let auth = Some(RegisterAuth { auth_key: AuthSecret::new(text) });
+    let request = RegisterRequest { node_key: new_key(1), auth, ..Default::default() };
+    let machine = MachineKey::from_bytes([1; 32]);
+    let result = all.route_registration(machine, &request, name, None, Timestamp::default());
+    let route = result.ok().map(DeviceRoute::tailnet);
+    is_device_route_correct(all, route, &Locator::Secret(kind, prefix.to_owned()), name)
+        .then_some(())
+        .ok_or_else(|| format!("routing: auth key {prefix} at {name:?} gets {route:?}"))
+}
+
+/// A name in the URL selects the tailnet. Without one, any tailnet that has the key is correct.
+fn is_device_route_correct(
+    all: &Tailnets,
+    route: Option<TailnetId>,
+    key: &Locator,
+    name: Option<&str>,
+) -> bool {
+    match route {
+        Some(id) => {
+            all.get(id).is_some_and(|home| is_at(home, name) && (name.is_some() || home.has(key)))
+        }
+        None => name.is_some() || !all.iter().any(|tailnet| tailnet.has(key)),
+    }
+}
+
+fn check_oauth_client(all: &Tailnets, client: &str, name: Option<&str>) -> Result<(), String> {
+    let locator = Locator::Secret(SecretKind::OauthClient, client.to_owned());
+    let route = all.route_oauth_client(client, name);
+    let is_correct = match route {
+        _ if all.first().has(&locator) => route == Some(TailnetId::FIRST),
+        Some(id) => all.get(id).is_some_and(|home| home.has(&locator) && is_at(home, name)),
+        None => name.is_some() || !all.iter().any(|tailnet| tailnet.has(&locator)),
+    };
+    is_correct
+        .then_some(())
+        .ok_or_else(|| format!("routing: OAuth client {client} at {name:?} gets {route:?}"))
 }
 
 /// Sends the requests of an official client that starts with a stored node key.
