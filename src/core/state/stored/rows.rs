@@ -31,6 +31,9 @@ const COMPILED_ROUTE_BYTES: u64 = 4096;
 const ORDINARY_ROUTES: usize = 4;
 /// Cost of a value that is kept both encoded and decoded, as a multiple of its encoding.
 const DECODED_FACTOR: u64 = 3;
+/// Cost of a user's groups, as a multiple of their size. Deleting a SCIM group copies and encodes
+/// those of all its members in one log entry.
+const GROUPS_FACTOR: u64 = 4;
 
 /// Sums the heap bytes of these fields.
 macro_rules! fields {
@@ -69,7 +72,8 @@ footprints! {
     // The row is small, and has no field that a tailnet can enlarge.
     Tailnet => |_| 0;
     User => |user| fields!(user: name, display_name, email, picture_url, provider, provider_id,
-        groups, access, claimed_name, claimed_email, awaited_issuer);
+        access, claimed_name, claimed_email, awaited_issuer)
+        + GROUPS_FACTOR * user.groups.heap_bytes();
 }
 
 impl Footprint for Node {
