@@ -1,5 +1,6 @@
 //! DNS records that clients get in addition to the names of the nodes.
 
+use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{
     AddDnsRecord, DeleteDnsRecords, Refusal, RefusalCode, ReserveNames, SetExtraRecords,
 };
@@ -13,6 +14,8 @@ use crate::{ALIAS, ExtraRecords, reason};
 /// Maximum number of additional DNS records of a file, and of added ones. Every client gets all of
 /// them with each change.
 pub const EXTRA_RECORDS_MAX: usize = 2048;
+/// Maximum size of an added record: two domain names and a type. All records share one row.
+const RECORD_BYTES_MAX: usize = 520;
 
 impl Txn<'_> {
     pub(crate) fn set_extra_records(&mut self, op: &SetExtraRecords) -> OpResult {
@@ -31,6 +34,10 @@ impl Txn<'_> {
     }
 
     pub(crate) fn add_dns_record(&mut self, op: &AddDnsRecord) -> OpResult {
+        let bytes = op.name.len() + op.kind.len() + op.value.len();
+        if self.ctx.level >= LEVEL_0_2 && bytes > RECORD_BYTES_MAX {
+            return Err(invalid(reason::text_too_long(bytes, RECORD_BYTES_MAX)));
+        }
         let record =
             DnsRecord { name: op.name.clone(), r#type: op.kind.clone(), value: op.value.clone() };
         let mut row = self.extra_records_row();
@@ -137,6 +144,18 @@ mod tests {
         let many = set(&["100.64.0.9"; EXTRA_RECORDS_MAX + 1], 0);
         assert_eq!(refusal(&net.apply(many)).0, RefusalCode::Invalid);
         net.ok(set(&["100.64.0.9"; EXTRA_RECORDS_MAX], 0));
+    }
+
+    #[test]
+    fn long_records_cannot_make_each_addition_rewrite_megabytes() {
+        let mut net = Tailnet::new();
+        let alias = |length| AddDnsRecord {
+            name: "a".repeat(253),
+            kind: ALIAS.into(),
+            value: "b".repeat(length),
+        };
+        net.ok(alias(253));
+        assert_eq!(refusal(&net.apply(alias(3584))).0, RefusalCode::Invalid);
     }
 
     #[test]
