@@ -67,7 +67,7 @@ impl State {
     /// and services, and without each prefix of the tailnet that is smaller than the route. An exit
     /// route stays whole.
     pub fn carried_by(&self, route: IpNet) -> Vec<IpNet> {
-        if route.prefix_len() == 0 {
+        if route.prefix_len() == 0 || self.is_outside_tailnet(route) {
             return vec![route];
         }
         let is_smaller = |prefix: &IpNet| *prefix != route && route.contains(prefix);
@@ -147,6 +147,13 @@ impl State {
             versions.flat_map(|node| crate::tables::index::addresses(node)).chain(of_services);
         let around = addresses.flat_map(|ip| successors(Some(IpNet::from(ip)), IpNet::supernet));
         around.filter(|route| routers.contains_key(*route)).collect()
+    }
+
+    /// Returns true if a route overlaps nothing that it could be split around.
+    fn is_outside_tailnet(&self, route: IpNet) -> bool {
+        let overlaps = |prefix: IpNet| prefix.contains(&route) || route.contains(&prefix);
+        !self.prefixes().chain(NEVER_CARRIED).any(overlaps)
+            && self.addresses_in(route).next().is_none()
     }
 
     fn prefixes(&self) -> impl Iterator<Item = IpNet> {
