@@ -130,7 +130,7 @@ impl Destinations {
             let number = table.approved_routes.number(route);
             number.is_some_and(|number| resolved.iter().any(|term| term.routes.contains(number)))
         };
-        let subnets = router.subnets.iter().filter(leads);
+        let subnets = router.subnets.iter().take_while(|_| !resolved.is_empty()).filter(leads);
         let exits = router.exits.iter().filter(|_| self.is_internet);
         subnets.chain(exits).copied().collect()
     }

@@ -79,8 +79,10 @@ impl EngineComparison<'_> {
         }
         Cow::Owned(NodeSet::of(routes.iter().filter_map(|number| {
             let route = &engine.table.approved_routes.routes.get(number)?.route;
-            self.before.table.approved_routes.number(route)?;
-            self.after.table.approved_routes.number(route)
+            match std::ptr::eq(engine, self.after) {
+                true => self.before.table.approved_routes.number(route).and(Some(number)),
+                false => self.after.table.approved_routes.number(route),
+            }
         })))
     }
 

@@ -1,6 +1,6 @@
 //! Source lists as filters write them, and groups of equal lists.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::node_table::NodeTable;
@@ -220,11 +220,14 @@ pub(crate) fn texts(source: &Source, terms: &ResolvedTerms, table: &NodeTable) -
     match source.format {
         SourceFormat::Any => vec!["*".to_owned()],
         SourceFormat::Separate => {
-            let mut texts: BTreeSet<String> = BTreeSet::new();
+            let mut texts: Vec<String> = Vec::new();
             for resolved in terms.each(&source.terms) {
                 texts.extend(terms.for_listing(resolved).texts(table).iter().cloned());
             }
-            texts.into_iter().collect()
+            // The stable sort merges the lists of the terms, which are sorted already.
+            texts.sort();
+            texts.dedup();
+            texts
         }
         SourceFormat::Union => {
             if let [term] = source.terms.as_slice() {

@@ -18,7 +18,7 @@ use crate::node_table::policy_node::{ChangedNode, PolicyNode};
 use crate::plan::term::{Term, TermNo};
 use crate::posture::Posture;
 use crate::sets::address_scope::{AddressScope, filter_entries};
-use crate::sets::address_set::AddressSet;
+use crate::sets::address_set::{AddressSet, prefix_text};
 use crate::sets::node_set::NodeSet;
 
 /// Number of nodes up to which a term always keeps their addresses.
@@ -383,11 +383,9 @@ fn resolve_term(
             allowed.map(|allowed| named.restricted_to(table, allowed)).unwrap_or(named)
         }
         Term::Subnets => {
-            let routes: Vec<AddressSet> =
-                approved_routes.subnet_routes().map(|route| AddressSet::of([*route])).collect();
             // Each route is a separate entry.
-            shown = routes.iter().flat_map(AddressSet::texts).collect();
-            let prefixes = routes.iter().flat_map(AddressSet::prefixes);
+            shown = approved_routes.subnet_routes().map(prefix_text).collect();
+            let prefixes = approved_routes.subnet_routes().copied();
             AddressScope { addresses: AddressSet::of(prefixes), ..AddressScope::default() }
         }
     };
