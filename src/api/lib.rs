@@ -205,7 +205,7 @@ async fn serve(
     });
     let response =
         api.limits.run(&api.limited_at(route, &caller.name), route.is_expensive, run).await;
-    api.charge(recipient, response)
+    api.charge(&recipient, response)
 }
 
 /// Responds to a request whose caller could not be identified.

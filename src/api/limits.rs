@@ -29,7 +29,7 @@ use prometheus_client::registry::Registry;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
-use self::responses::{Charge, RESPONSE_BYTES_MAX};
+use self::responses::{Charge, Ledger};
 pub(super) use self::responses::{Recipient, ResponseBudget};
 use super::error::{ApiError, ErrorKind};
 
@@ -113,7 +113,7 @@ impl<T> AsRef<[u8]> for GuardedBytes<T> {
 /// Limits of the APIs of a replica.
 pub struct ApiLimits {
     callers: Mutex<HashMap<String, Weak<Slots>>>,
-    response_budgets: Mutex<HashMap<TailnetId, Weak<Semaphore>>>,
+    response_budgets: Mutex<HashMap<TailnetId, Weak<Mutex<Ledger>>>>,
     sources: DefaultKeyedRateLimiter<Option<IpAddr>>,
     metrics: ApiMetrics,
 }
@@ -167,13 +167,20 @@ impl ApiLimits {
 
     async fn admit(&self, caller: &str, is_expensive: bool) -> Result<Admission, ApiError> {
         let slots = self.slots(caller);
-        let request = Arc::clone(&slots.requests)
-            .try_acquire_owned()
-            .map_err(|_| self.refuse(Limit::Requests))?;
+        let request = Arc::clone(&slots.requests).try_acquire_owned().map_err(|_| {
+            let detail =
+                format!("{REQUESTS_MAX} of your requests are unfinished; send fewer at once");
+            self.refuse(Limit::Requests, &detail)
+        })?;
         let mut expensive = None;
         if is_expensive {
             let turn = timeout(EXPENSIVE_WAIT, Arc::clone(&slots.expensive).acquire_owned()).await;
-            expensive = turn.map_err(|_| self.refuse(Limit::ExpensiveRequests))?.ok();
+            let Ok(permit) = turn else {
+                let detail =
+                    format!("{EXPENSIVE_MAX} of your expensive requests still run; wait for them");
+                return Err(self.refuse(Limit::ExpensiveRequests, &detail));
+            };
+            expensive = permit.ok();
         }
         Ok(Admission {
             _slots: slots,
@@ -216,31 +223,16 @@ impl ApiLimits {
         let has_room = self.sources.len() < SOURCES_MAX;
         let network = source.and_then(|address| address.network()).filter(|_| has_room);
         let counted = self.sources.check_key(&network);
-        counted.map_err(|_| self.refuse(Limit::UnknownCredentials))?;
+        let detail = "too many invalid credentials; check yours and try again later";
+        counted.map_err(|_| self.refuse(Limit::UnknownCredentials, detail))?;
         if !has_room {
             self.sources.retain_recent();
         }
         Ok(())
     }
 
-    fn refuse(&self, bound: Limit) -> ApiError {
+    fn refuse(&self, bound: Limit, detail: &str) -> ApiError {
         self.metrics.hits.inc(bound);
-        let detail = match bound {
-            Limit::Requests => {
-                format!("{REQUESTS_MAX} of your requests are unfinished; send fewer at once")
-            }
-            Limit::ExpensiveRequests => {
-                format!("{EXPENSIVE_MAX} of your expensive requests still run; wait for them")
-            }
-            Limit::ResponseBytes => format!(
-                "the response exceeds what is left of the tailnet's {} MiB for unread responses \
-                 (response_bytes); read the earlier ones or close their connections",
-                RESPONSE_BYTES_MAX >> 20
-            ),
-            Limit::UnknownCredentials => {
-                "too many invalid credentials; check yours and try again later".to_owned()
-            }
-        };
         ApiError::new(ErrorKind::TooManyRequests, detail)
     }
 }

@@ -1,5 +1,6 @@
 //! Budget for the responses of an additional tailnet that its clients have not read yet.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -8,51 +9,88 @@ use axum::body::HttpBody as _;
 use axum::extract::{Request, State as AxumState};
 use axum::http::header::CONTENT_LENGTH;
 use axum::middleware::{Next, from_fn_with_state};
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use hydrascale_cluster::Cluster;
 use hydrascale_net::acceptor::Connection;
 use hydrascale_state::State;
 use hydrascale_types::TailnetId;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::{Admission, ApiLimits, Limit, keep_until_sent};
 use crate::additional::Operator;
-use crate::error::{ApiError, ErrorKind};
 use crate::state::ApiState;
 
 /// Maximum size of the unread responses of an additional tailnet: a dozen lists of 10,000 nodes.
-pub(super) const RESPONSE_BYTES_MAX: u32 = 128 << 20;
-/// Size up to which a response is always sent. The limits on connections bound these.
-const SMALL_RESPONSE_BYTES: u32 = 64 << 10;
+const RESPONSE_BYTES_MAX: u64 = 128 << 20;
+/// Size up to which a response is not counted. The limits on connections bound these.
+const SMALL_RESPONSE_BYTES: u64 = 64 << 10;
 /// Interval at which an unread response checks its tailnet. A subscription would wake thousands of
 /// responses for every change.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Bytes that the large responses of a tailnet may occupy until they are sent. Clones share them.
 #[derive(Clone)]
-pub(crate) struct ResponseBudget(Arc<Semaphore>);
+pub(crate) struct ResponseBudget(Arc<Mutex<Ledger>>);
 
-/// Share of one response in a budget, until it is dropped.
-pub(super) struct Charge {
-    _bytes: OwnedSemaphorePermit,
+/// Charges of a budget, oldest first.
+#[derive(Default)]
+pub(super) struct Ledger {
+    entries: BTreeMap<u64, Entry>,
+    last_id: u64,
+    bytes: u64,
+}
+
+struct Entry {
+    bytes: u64,
+    connection: Connection,
+}
+
+impl Ledger {
+    /// Adds an entry. Returns its ID, and the connections that must close to make room for it.
+    fn add(&mut self, entry: Entry) -> (u64, Vec<Connection>) {
+        self.bytes += entry.bytes;
+        let mut evicted = Vec::new();
+        while self.bytes > RESPONSE_BYTES_MAX
+            && let Some((_, oldest)) = self.entries.pop_first()
+        {
+            self.bytes -= oldest.bytes;
+            evicted.push(oldest.connection);
+        }
+        self.last_id += 1;
+        self.entries.insert(self.last_id, entry);
+        (self.last_id, evicted)
+    }
+
+    fn remove(&mut self, id: u64) -> Option<Entry> {
+        self.entries.remove(&id).inspect(|entry| self.bytes -= entry.bytes)
+    }
+}
+
+/// Share in a budget, until it is dropped or evicted.
+pub(crate) struct Charge {
+    ledger: Arc<Mutex<Ledger>>,
+    id: u64,
     _watcher: JoinSet<()>,
 }
 
-/// The facts about a request that are needed to charge its response.
-pub(crate) struct Recipient {
-    is_read: bool,
-    /// `None` for an operator, who can also read from a suspended tailnet.
-    connection: Option<Connection>,
+impl Drop for Charge {
+    fn drop(&mut self) {
+        // The connection is dropped after the lock is released.
+        let _entry = self.ledger.lock().remove(self.id);
+    }
 }
+
+/// Connection that is charged for a request. Operators, including the local socket, are not charged:
+/// the limits of each caller bound their memory.
+pub(crate) struct Recipient(Option<Connection>);
 
 impl Recipient {
     pub(crate) fn of(request: &Request) -> Self {
         let extensions = request.extensions();
         let is_operator = extensions.get::<Operator>().is_some();
-        let connection = extensions.get::<Connection>().filter(|_| !is_operator).cloned();
-        Self { is_read: request.method().is_safe(), connection }
+        Self(extensions.get::<Connection>().filter(|_| !is_operator).cloned())
     }
 }
 
@@ -60,13 +98,13 @@ impl ApiLimits {
     /// Returns the budget of a tailnet. Unread responses keep it while the tailnet's services restart.
     pub(crate) fn response_budget(&self, id: TailnetId) -> ResponseBudget {
         let mut budgets = self.response_budgets.lock();
-        if let Some(bytes) = budgets.get(&id).and_then(Weak::upgrade) {
-            return ResponseBudget(bytes);
+        if let Some(ledger) = budgets.get(&id).and_then(Weak::upgrade) {
+            return ResponseBudget(ledger);
         }
-        budgets.retain(|_, bytes| bytes.strong_count() > 0);
-        let bytes = Arc::new(Semaphore::new(RESPONSE_BYTES_MAX as usize));
-        budgets.insert(id, Arc::downgrade(&bytes));
-        ResponseBudget(bytes)
+        budgets.retain(|_, ledger| ledger.strong_count() > 0);
+        let ledger = Arc::new(Mutex::new(Ledger::default()));
+        budgets.insert(id, Arc::downgrade(&ledger));
+        ResponseBudget(ledger)
     }
 }
 
@@ -79,32 +117,29 @@ impl ApiState {
         routes.layer(from_fn_with_state(self.clone(), run_and_charge))
     }
 
-    /// Charges a response to the budget until its bytes are freed, or replaces it with an error. A
-    /// stream of unknown length is free, because it is produced as the client reads.
-    pub(crate) fn charge(&self, recipient: Recipient, response: Response) -> Response {
-        let Some(ResponseBudget(budget)) = &self.response_budget else {
-            return response;
-        };
-        let length = known_length(&response).unwrap_or(0);
+    /// Takes `length` bytes from the budget, and closes the connections of the oldest charges if it
+    /// is full. Returns `None` if the bytes are free.
+    pub(super) fn reserve(&self, recipient: &Recipient, length: u64) -> Option<Charge> {
+        let ResponseBudget(ledger) = self.response_budget.as_ref()?;
+        let connection = recipient.0.as_ref().filter(|_| length > SMALL_RESPONSE_BYTES)?;
         // A response of any size fits, and leaves room for others.
-        let bytes = u32::try_from(length).unwrap_or(u32::MAX).min(RESPONSE_BYTES_MAX / 2);
-        if bytes <= SMALL_RESPONSE_BYTES {
-            return response;
+        let bytes = length.min(RESPONSE_BYTES_MAX / 2);
+        let (id, evicted) = ledger.lock().add(Entry { bytes, connection: connection.clone() });
+        for stalled in evicted {
+            self.limits.metrics.hits.inc(Limit::ResponseBytes);
+            stalled.permit.close();
         }
-        let Ok(permit) = Arc::clone(budget).try_acquire_many_owned(bytes) else {
-            let error = self.limits.refuse(Limit::ResponseBytes);
-            if recipient.is_read {
-                return error.into_response();
-            }
-            let status = response.status();
-            let detail = format!("the request ended with status {status}, but {error}");
-            return ApiError::new(ErrorKind::OutcomeUnknown, detail).into_response();
-        };
         let mut watcher = JoinSet::new();
-        if let Some(connection) = recipient.connection {
-            watcher.spawn(close_with_tailnet(self.cluster.clone(), connection));
-        }
-        let charge = Charge { _bytes: permit, _watcher: watcher };
+        watcher.spawn(close_with_tailnet(self.cluster.clone(), connection.clone()));
+        Some(Charge { ledger: Arc::clone(ledger), id, _watcher: watcher })
+    }
+
+    /// Charges a response to the budget until its bytes are freed. A stream of unknown length is
+    /// free, because it is produced as the client reads.
+    pub(crate) fn charge(&self, recipient: &Recipient, response: Response) -> Response {
+        let Some(charge) = self.reserve(recipient, known_length(&response).unwrap_or(0)) else {
+            return response;
+        };
         // gRPC replaces the body, but keeps the admission.
         if let Some(admission) = response.extensions().get::<Arc<Admission>>() {
             admission.response_bytes.get_or_init(|| charge);
@@ -121,7 +156,7 @@ async fn run_and_charge(
 ) -> Response {
     let recipient = Recipient::of(&request);
     let response = next.run(request).await;
-    api.charge(recipient, response)
+    api.charge(&recipient, response)
 }
 
 fn known_length(response: &Response) -> Option<u64> {
@@ -148,6 +183,7 @@ mod tests {
 
     use axum::body::Body;
     use axum::http::StatusCode;
+    use axum::response::IntoResponse;
     use axum::routing::get;
     use bytes::Bytes;
     use http_body_util::BodyExt;
@@ -172,44 +208,54 @@ mod tests {
         api.limit_responses(routes).oneshot(request).await.unwrap()
     }
 
-    #[tokio::test]
-    async fn unread_responses_of_many_keys_do_not_pin_unbounded_memory() {
+    #[tokio::test(start_paused = true)]
+    async fn unread_responses_of_many_keys_neither_pin_memory_nor_lock_out_a_reader() {
         let first = TestTailnet::new().await;
         let api = &additional_api(&first).await;
         let zeros = &Bytes::from(vec![0_u8; 200 << 20]);
-        let send = move |key: &'static str, is_read: bool, length: usize| async move {
+        let send = move |key: &'static str, length: usize| async move {
+            let (connection, request) = connect();
             let handler = ready(zeros.slice(..length).into_response());
             let response = api.limits.run(key, false, handler).await;
-            api.charge(Recipient { is_read, connection: None }, response)
+            (connection, api.charge(&Recipient::of(&request), response))
         };
-        let export = send("a", true, 200 << 20).await;
-        assert_eq!(export.status(), StatusCode::OK);
+        let (oldest, export) = send("a", 200 << 20).await;
         // Like hyper, keep the frame and drop the body.
-        let mut body = send("b", true, 64 << 20).await.into_body();
-        let queued = body.frame().await.unwrap().unwrap();
-        drop(body);
+        let _queued = export.into_body().frame().await.unwrap().unwrap();
+        drop(send("b", 64 << 20).await);
+        let (newer, _unread) = send("b", 64 << 20).await;
+        let _small = send("c", 1000).await;
+        assert!(!closes(&oldest).await);
 
-        assert_eq!(send("c", true, 1 << 20).await.status(), StatusCode::TOO_MANY_REQUESTS);
-        assert_eq!(send("c", false, 1 << 20).await.status(), StatusCode::GATEWAY_TIMEOUT);
-        assert_eq!(send("c", false, 1000).await.status(), StatusCode::OK);
-        assert_eq!(api.limits.metrics.hits.get(Limit::ResponseBytes), 2);
-
-        drop(queued);
-        assert_eq!(send("c", true, 1 << 20).await.status(), StatusCode::OK);
+        let (reader, response) = send("c", 1 << 20).await;
+        assert_eq!(response.status(), StatusCode::OK);
+        assert!(closes(&oldest).await);
+        assert!(!closes(&newer).await);
+        assert!(!closes(&reader).await);
+        assert_eq!(api.limits.metrics.hits.get(Limit::ResponseBytes), 1);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
+    async fn a_full_budget_does_not_refuse_or_disconnect_an_operator() {
+        let first = TestTailnet::new().await;
+        let api = additional_api(&first).await;
+        let _unread = fill_budget(&api).await;
+        let (operator, mut request) = connect();
+        request.extensions_mut().insert(Operator("ann".to_owned()));
+        let preview = get_page(&api, 1 << 20, request).await;
+        let _more = fill_budget(&api).await;
+        assert_eq!(preview.status(), StatusCode::OK);
+        assert!(!closes(&operator).await);
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn unread_pages_still_count_after_the_services_of_their_tailnet_restart() {
         let first = TestTailnet::new().await;
         let api = additional_api(&first).await;
-        let mut unread = Vec::new();
-        for _ in 0..2 {
-            unread.push(get_page(&api, 64 << 20, Request::default()).await);
-        }
-        let restarted = api.for_tailnet(api.clone());
-        assert_eq!(get_page(&restarted, 1 << 20, Request::default()).await.status(), 429);
-        drop(unread);
-        assert_eq!(get_page(&restarted, 1 << 20, Request::default()).await.status(), 200);
+        let (stalled, request) = connect();
+        let _unread = get_page(&api, 1 << 20, request).await;
+        let _more = fill_budget(&api.for_tailnet(api.clone())).await;
+        assert!(closes(&stalled).await);
     }
 
     #[tokio::test(start_paused = true)]
@@ -232,6 +278,10 @@ mod tests {
             assert!(!closes(&finished).await);
             assert!(!closes(&operator).await);
         }
+    }
+
+    async fn fill_budget(api: &ApiState) -> [Response; 2] {
+        [get_page(api, 64 << 20, connect().1).await, get_page(api, 64 << 20, connect().1).await]
     }
 
     fn connect() -> (Connection, Request) {
