@@ -86,7 +86,7 @@ pub(super) async fn run(
     name_field(route, response)
 }
 
-fn check_permission(caller: &Caller, route: &Route) -> Result<(), ApiError> {
+pub(super) fn check_permission(caller: &Caller, route: &Route) -> Result<(), ApiError> {
     match route.permission {
         ReadOwn(None) | WriteOwn(None) => caller.person().map(drop),
         ReadOwn(Some(_)) | WriteOwn(Some(_)) if caller.person().is_ok() => Ok(()),

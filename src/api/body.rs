@@ -22,7 +22,7 @@ use super::error::{ApiError, ApiResult, ErrorKind};
 
 /// Time limit for receiving a body. It is below the timeout of the request, whose error leaves open
 /// whether a change was made.
-const BODY_TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Body of the type `In` that has not been read yet.
 pub(super) struct RawBody<In> {
@@ -73,7 +73,7 @@ pub(super) async fn read_bytes(body: Body, limit: usize) -> Result<Bytes, ApiErr
     read.ok().and_then(Result::ok).ok_or_else(|| too_large(limit))
 }
 
-fn too_large(limit: usize) -> ApiError {
+pub(super) fn too_large(limit: usize) -> ApiError {
     let detail = format!("the body is incomplete or longer than {limit} bytes");
     ApiError::new(ErrorKind::TooLarge, detail)
 }

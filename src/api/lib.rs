@@ -196,11 +196,13 @@ async fn serve(
     let caller = Box::pin(caller.with_owned_tags(&api.cluster, &attempt.state_for([]))).await;
     let (parts, body) = request.into_parts();
     api.record_visit(route, &parts.extensions).await;
-    let request = Request::from_parts(parts, body);
+    let mut request = Request::from_parts(parts, body);
     let recipient = Recipient::of(&request);
     let handle = |request| authorize::run(api, &attempt, &caller, route, request, next);
     let run = Box::pin(async {
+        let waiting_body = api.receive_body(route, &caller, &mut request).await;
         let _turn = api.wait_for_turn(route).await;
+        drop(waiting_body);
         recheck::run(api, &caller, request, handle).await
     });
     let response =

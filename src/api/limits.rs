@@ -2,6 +2,7 @@
 //! that no caller can lock out another. The callers of an additional tailnet share one budget for
 //! [`responses`].
 
+mod bodies;
 mod responses;
 
 use std::collections::HashMap;

@@ -186,6 +186,7 @@ mod tests {
     use axum::response::IntoResponse;
     use axum::routing::get;
     use bytes::Bytes;
+    use futures::{StreamExt as _, stream};
     use http_body_util::BodyExt;
     use hydrascale_net::acceptor::Acceptor;
     use hydrascale_proto::state::v1::command::Op;
@@ -278,6 +279,40 @@ mod tests {
             assert!(!closes(&finished).await);
             assert!(!closes(&operator).await);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_unfinished_body_does_not_block_the_expensive_requests_of_its_tailnet() {
+        let first = TestTailnet::new().await;
+        let local = first.api_state(Access::LocalTrust);
+        let cluster = first.cluster.create_tailnet("acme").await;
+        let routes = crate::router(local.for_tailnet(ApiState { cluster, ..local.clone() }));
+        let validate = |body: Body| {
+            let request = Request::post("/api/v2/tailnet/-/acl/validate").body(body).unwrap();
+            routes.clone().oneshot(request)
+        };
+        let mut stalled = Box::pin(validate(unfinished_body(1)));
+        assert!(timeout(Duration::from_secs(2), &mut stalled).await.is_err());
+        assert_eq!(validate(Body::from("{}")).await.unwrap().status(), StatusCode::OK);
+        assert!(stalled.await.unwrap().status().is_client_error());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn unfinished_bodies_do_not_pin_unbounded_memory() {
+        let first = TestTailnet::new().await;
+        let api = additional_api(&first).await;
+        let (stalled, request) = connect();
+        let recipient = Recipient::of(&request);
+        assert!(api.buffer(&recipient, unfinished_body(101), 100).await.is_none());
+        let mut buffering = Box::pin(api.buffer(&recipient, unfinished_body(1 << 20), 2 << 20));
+        assert!(timeout(Duration::from_secs(2), &mut buffering).await.is_err());
+        let _unread = fill_budget(&api).await;
+        assert!(closes(&stalled).await);
+    }
+
+    fn unfinished_body(length: usize) -> Body {
+        let start = stream::iter([Ok::<_, axum::Error>(vec![b' '; length])]);
+        Body::from_stream(start.chain(stream::pending()))
     }
 
     async fn fill_budget(api: &ApiState) -> [Response; 2] {
