@@ -55,6 +55,9 @@ pub enum ClientError {
     /// No replica could be reached.
     #[error("no replica can be reached: {0}")]
     Unreachable(String),
+    /// At least one replica answered, but none can serve the request now.
+    #[error("{0}")]
+    Unavailable(String),
     /// The replica refused the request.
     #[error("{0}")]
     Refused(String),
@@ -109,6 +112,8 @@ enum Attempt {
     Answered(Result<Bytes, ClientError>),
     /// The request had no effect, so the next address may be tried.
     Next(String),
+    /// Like `Next`, but the replica has answered.
+    Unavailable(String),
 }
 
 /// Request that can be sent to any of the addresses.
@@ -219,6 +224,7 @@ impl ApiClient {
         request: &ApiRequest<'_>,
     ) -> Result<R, ClientError> {
         let mut failures = Vec::new();
+        let mut to_error: fn(String) -> ClientError = ClientError::Unreachable;
         for (number, address) in (1..).zip(&self.addresses) {
             // A frozen replica accepts connections. A change that was sent to it cannot be repeated.
             let needs_probe = request.method != Method::Get && number < self.addresses.len();
@@ -229,9 +235,13 @@ impl ApiClient {
             match self.attempt(address, request).await {
                 Attempt::Answered(result) => return decode(address, &result?),
                 Attempt::Next(reason) => failures.push(format!("{address}: {reason}")),
+                Attempt::Unavailable(reason) => {
+                    to_error = ClientError::Unavailable;
+                    failures.push(format!("{address}: {reason}"));
+                }
             }
         }
-        Err(ClientError::Unreachable(failures.join("; ")))
+        Err(to_error(failures.join("; ")))
     }
 
     /// Returns true if a request without effect gets neither an answer nor an error in time.
@@ -335,7 +345,7 @@ fn check_status(status: StatusCode, bytes: Bytes) -> Attempt {
     }
     let message = problem(status, &bytes);
     if status == StatusCode::SERVICE_UNAVAILABLE {
-        return Attempt::Next(message);
+        return Attempt::Unavailable(message);
     }
     Attempt::Answered(Err(ClientError::Refused(message)))
 }

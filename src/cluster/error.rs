@@ -9,7 +9,7 @@ pub enum ProposeError {
     #[error("{}", .0.message)]
     Refused(pb::Refusal),
     /// The command was certainly not applied; a retry can succeed.
-    #[error("the cluster cannot accept writes now: {reason}; try again in a moment")]
+    #[error("the cluster cannot accept writes now: {reason}; try again later")]
     Unavailable {
         /// Cause, for example that there is no leader.
         reason: String,

@@ -446,6 +446,29 @@ fn the_response_of_the_first_available_replica_is_used() {
 }
 
 #[test]
+fn a_replica_that_answers_is_not_called_unreachable() {
+    let server = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
+    let (address, key) = server.block_on(async {
+        let tailnet = TestTailnet::new().await;
+        let never = hydrascale_types::Timestamp::from_unix_ms(i64::from(u32::MAX) * 1000);
+        let key = tailnet.api_key(9, Some(never)).await;
+        tailnet.control.set_available(false);
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = format!("http://{}", listener.local_addr().unwrap());
+        let router = tailnet.router(Access::ApiKey);
+        tokio::spawn(async move {
+            let _tailnet = tailnet;
+            axum::serve(listener, router).await.unwrap();
+        });
+        (address, key)
+    });
+    let with_key =
+        environment(&[("HYDRASCALE_CLI_ADDRESS", &address), ("HYDRASCALE_CLI_API_KEY", &key)]);
+    let (code, _, err) = call(&with_key, "h users create dave", "");
+    assert!(code == 1 && err.contains(&address) && !err.contains("can be reached"), "{err}");
+}
+
+#[test]
 fn a_replica_that_is_not_there_is_named() {
     let nowhere = environment(&[
         ("HEADSCALE_UNIX_SOCKET", "/nonexistent/x.sock"),

@@ -27,17 +27,22 @@ impl ApiClient {
     ) -> Result<u64, ClientError> {
         let request = ApiRequest::new(&call);
         let mut failures = Vec::new();
+        let mut to_error: fn(String) -> ClientError = ClientError::Unreachable;
         for address in &self.addresses {
             match self.begin(address, &request).await {
                 Ok(body) => return receive(address, body, out).await,
                 Err(Attempt::Next(reason)) => failures.push(format!("{address}: {reason}")),
+                Err(Attempt::Unavailable(reason)) => {
+                    to_error = ClientError::Unavailable;
+                    failures.push(format!("{address}: {reason}"));
+                }
                 Err(Attempt::Answered(Err(error))) => return Err(error),
                 Err(Attempt::Answered(Ok(_))) => {
                     return Err(ClientError::Refused("response is not a file".to_owned()));
                 }
             }
         }
-        Err(ClientError::Unreachable(failures.join("; ")))
+        Err(to_error(failures.join("; ")))
     }
 
     /// Sends the request to one address and returns the body once the response headers are read.

@@ -44,7 +44,10 @@ async fn a_tailnet_beyond_its_share_is_named_and_only_its_large_changes_wait() {
     let (first, evil) = start(SLOW).await;
     evil[1].ok(large_policy()).await;
     let error = evil[2].propose(large_policy()).await.unwrap_err();
-    assert!(error.is_retryable() && error.to_string().contains("must wait 17 s"), "{error}");
+    assert!(
+        error.is_retryable() && error.to_string().contains("must wait 17 s; try again later"),
+        "{error}"
+    );
     assert_eq!(evil[2].metrics().limit_hits(Limit::TransferShare), 1);
     let busiest = first.report().busiest_tailnets;
     assert_eq!([&busiest[0].resource, &busiest[0].tailnet], ["log_percent", "evil"]);
