@@ -15,6 +15,9 @@ use crate::error::{ApiError, ApiResult};
 use crate::routes::{Path, Routes};
 use crate::v1::nodes::check_tags_defined;
 
+/// Length of `svc:` and the longest DNS label.
+const NAME_BYTES_MAX: usize = 67;
+
 pub(super) fn routes() -> Routes {
     Routes::default()
         .serve(endpoints::LIST_SERVICES, list)
@@ -77,6 +80,10 @@ async fn put(
 }
 
 async fn delete(call: Call, [_, name]: Path<2>, _: NoBody) -> ApiResult<Empty> {
+    if name.len() > NAME_BYTES_MAX {
+        // No state has such a service, so the name need not travel through the log.
+        find(&call.state_for([]), &name)?;
+    }
     let op = Op::DeleteService(DeleteService { name });
     call.propose(op).await?;
     Ok(Empty {})

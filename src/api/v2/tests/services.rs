@@ -48,3 +48,15 @@ async fn the_list_of_hosts_names_the_next_step() {
     let reset = api.ok("DELETE services/svc:web/device/2/approved").await;
     assert_eq!(reset["approved"], false);
 }
+
+#[tokio::test]
+async fn deletions_with_padded_names_do_not_fill_the_log() {
+    let api = Api::new().await;
+    let before = api.0.cluster.applied_index();
+    let line = format!("DELETE services/svc:{}", "a".repeat(2000));
+    for _ in 0..20 {
+        assert_eq!(api.send(&line, &[]).await.0, 404);
+    }
+    // The audit records of the refusals share a few entries.
+    assert!(api.0.cluster.applied_index() < before + 10);
+}
