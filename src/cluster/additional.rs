@@ -249,7 +249,8 @@ mod tests {
         let id = acme.state().id().0;
         first.ok(pb::UpdateTailnet { id, quotas, ..Default::default() }).await;
         let results = join_all((0..20).map(|_| acme.propose(op::tick()))).await;
-        assert_eq!(results.iter().filter(|result| result.is_ok()).count(), 8);
+        // Four at once, and four in the next 2 s. The turn of the ninth comes just at its deadline.
+        assert!(results[..8].iter().all(Result::is_ok) && results[9..].iter().all(Result::is_err));
         let error = results[19].as_ref().unwrap_err().to_string();
         assert!(error.contains("quota changes_per_second of 2"), "{error}");
         assert!(

@@ -11,6 +11,7 @@ use hydrascale_proto::state::v1::command::Op;
 use self::event::AuditEvent;
 use super::error::ProposeError;
 use super::handle::Cluster;
+use crate::proposals::change_rate::Proposer;
 
 /// Maximum time for which a request waits for its record, well below the timeout of the CLI.
 const REQUEST_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -25,7 +26,7 @@ impl Cluster {
         op: Op,
         event: AuditEvent,
     ) -> Result<pb::Done, ProposeError> {
-        let op = self.admit(op, &event.actor).await?;
+        let op = self.admit(op, Proposer::System(&event.actor)).await?;
         self.inner.proposals.propose(event.attach(op, self.replica_id(), None, None)).await
     }
 

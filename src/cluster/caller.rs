@@ -7,6 +7,7 @@ use hydrascale_state::{Authority, State, is_policy_changed};
 use super::error::ProposeError;
 use super::handle::Cluster;
 use crate::audit::event::AuditEvent;
+use crate::proposals::change_rate::Proposer;
 
 /// Number of proposals of one command while the policy changes, as when Terraform sets the policy
 /// and creates keys at the same time.
@@ -48,7 +49,8 @@ impl Cluster {
             let audited = event.attach(op, self.replica_id(), Some(caller), precondition.clone());
             self.inner.proposals.propose(audited)
         };
-        let op = self.admit(op, &event.actor).await?;
+        let proposer = caller.credential.as_ref().map_or(Proposer::Operator, Proposer::Credential);
+        let op = self.admit(op, proposer).await?;
         let mut attempts = 0;
         loop {
             let state = self.state();

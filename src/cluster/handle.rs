@@ -33,7 +33,7 @@ use super::stale_service::StaleService;
 use super::view::{Applied, View};
 use crate::audit::queue::AuditQueues;
 use crate::lifecycle::catch_up::CaughtUp;
-use crate::proposals::change_rate::ChangeRate;
+use crate::proposals::change_rate::{ChangeRate, Proposer};
 use crate::report::busiest::Busiest;
 use crate::report::history::History;
 use crate::report::join_settings::JoinSettings;
@@ -275,18 +275,18 @@ impl Cluster {
     /// If the future is dropped, a queued command is discarded; a command already sent to the log
     /// continues.
     pub async fn propose(&self, op: Op) -> Result<pb::Done, ProposeError> {
-        let op = self.admit(op, "").await?;
+        let op = self.admit(op, Proposer::System("")).await?;
         self.inner.proposals.propose(op).await
     }
 
     /// Returns the operation once it may be queued: this replica serves, and the quota has room.
-    /// `actor` is empty for the system.
-    pub(super) async fn admit(&self, op: Op, actor: &str) -> Result<Op, ProposeError> {
+    pub(super) async fn admit(&self, op: Op, proposer: Proposer<'_>) -> Result<Op, ProposeError> {
         if let Some(reason) = self.inner.consensus.refusal() {
             return Err(ProposeError::Unavailable { reason });
         }
         if self.inner.additional.is_none() {
-            self.inner.change_rate.admit(&op, actor, &self.inner.view, self.metrics()).await?;
+            Box::pin(self.inner.change_rate.admit(&op, proposer, &self.inner.view, self.metrics()))
+                .await?;
         }
         Ok(op)
     }

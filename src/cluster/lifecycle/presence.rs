@@ -226,7 +226,8 @@ mod tests {
         let acme = first.create_tailnet("acme").await;
         add_routers(&acme, 1..31).await;
         let state = acme.state();
-        let rename = |id: u64| acme.ok(op::rename_node(id, &format!("gateway{id}")));
+        let proposals = &acme.inner.proposals;
+        let rename = |id: u64| proposals.propose(op::rename_node(id, &format!("gateway{id}")));
         let renames = join_all(state.nodes().map(|node| rename(node.id.0)));
         let account = acme.inner.view.log_share.account(Queue::Admin);
         account.charge(Duration::from_millis(300));
@@ -239,7 +240,8 @@ mod tests {
         };
         let before = acme.applied_index();
         let start = Instant::now();
-        let (_, after_three_seconds) = tokio::join!(renames, charge_again);
+        let (results, after_three_seconds) = tokio::join!(renames, charge_again);
+        assert!(results.iter().all(Result::is_ok), "{results:?}");
         assert_eq!(after_three_seconds - before, 1);
         assert_eq!(start.elapsed().as_secs(), 4);
     }
