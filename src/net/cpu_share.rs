@@ -6,6 +6,7 @@
 
 mod account;
 mod contention;
+mod dispatcher;
 mod executor;
 #[cfg(test)]
 mod tests;
@@ -25,6 +26,7 @@ use tokio::task::JoinHandle;
 pub use self::account::Account;
 use self::account::thread_time;
 use self::contention::{Contention, pause_weight};
+use self::dispatcher::Dispatcher;
 use self::executor::{Executor, Kind};
 use crate::blocking::spawn_shared;
 use crate::pool::Pool;
@@ -33,6 +35,8 @@ use crate::tasks::joined;
 /// Lowest limit on the blocking threads of a tailnet's tasks: one each for its policy, its deltas, its
 /// full maps and a job. Its requests have the same number again.
 const BLOCKING_THREADS_MIN: usize = 4;
+/// Time after which other tailnets stop waiting for a thread. It exceeds a time slice of the kernel.
+const SLOW_AFTER: Duration = Duration::from_millis(5);
 
 /// Number of times that a tailnet beyond its share has paused for others, in this process.
 pub static CPU_PAUSES: AtomicU64 = AtomicU64::new(0);
@@ -41,6 +45,8 @@ static PROCESSORS: LazyLock<usize> =
     LazyLock::new(|| available_parallelism().map_or(1, usize::from));
 static CONTENTION: Contention = Contention::new();
 static NORMAL_PRIORITY: LazyLock<Pool> = LazyLock::new(|| Pool::new("tailnet"));
+static DISPATCHER: LazyLock<Arc<Dispatcher>> =
+    LazyLock::new(|| Dispatcher::new(2 * *PROCESSORS, SLOW_AFTER));
 static LOW_PRIORITY: LazyLock<Pool> = LazyLock::new(|| Pool::with_low_priority("low-priority"));
 
 thread_local! {
@@ -69,18 +75,19 @@ impl CpuShare {
             .filter(|runtime| runtime.runtime_flavor() == RuntimeFlavor::MultiThread);
         Self(runtime.map(|runtime| {
             let account = Arc::new(Account::default());
-            let new_blocking = || {
+            let new_blocking = |kind| {
                 Arc::new(Blocking {
+                    kind,
                     runtime: runtime.clone(),
                     permits: Semaphore::new(Blocking::threads_max()),
                     account: Arc::clone(&account),
                 })
             };
-            let blocking = new_blocking();
+            let blocking = new_blocking(Kind::Tasks);
             let threads_max = PROCESSORS.div_ceil(2);
             Arc::new(Threads {
                 tasks: Executor::new(Kind::Tasks, Arc::clone(&blocking), threads_max),
-                requests: Executor::new(Kind::Requests, new_blocking(), threads_max),
+                requests: Executor::new(Kind::Requests, new_blocking(Kind::Requests), threads_max),
                 blocking,
             })
         }))
@@ -165,6 +172,7 @@ fn run_fairly<T>(account: &Account, weight: u32, work: impl FnOnce() -> T) -> T 
 
 /// Blocking threads of a tailnet.
 pub(crate) struct Blocking {
+    kind: Kind,
     runtime: Handle,
     permits: Semaphore,
     /// Shared by the tasks and the requests of the tailnet.
@@ -188,14 +196,18 @@ impl Blocking {
         let runtime = self.runtime.clone();
         runtime.spawn(async move {
             let _permit = self.permits.acquire().await;
-            let pool = if self.account.is_overdrawn() { &LOW_PRIORITY } else { &NORMAL_PRIORITY };
             let this = Arc::clone(&self);
-            let working = pool.spawn(move || {
+            let job = move || {
                 let _entered = this.runtime.enter();
                 let threads = Self::threads_max() - this.permits.available_permits();
                 run_fairly(&this.account, pause_weight(threads, *PROCESSORS), work)
-            });
-            match joined(working.await) {
+            };
+            let pool = match self.kind {
+                _ if self.account.is_overdrawn() => &LOW_PRIORITY,
+                Kind::Requests => &NORMAL_PRIORITY,
+                Kind::Tasks => return DISPATCHER.run(job).await,
+            };
+            match joined(pool.spawn(job).await) {
                 Some(result) => result,
                 // The runtime is shutting down, and drops this task too.
                 None => pending().await,

@@ -14,7 +14,7 @@ use futures::future::{BoxFuture, RemoteHandle};
 use parking_lot::Mutex;
 use tracing::Instrument;
 
-use super::{Account, Blocking, CONTENTION, CURRENT, NORMAL_PRIORITY, run_fairly};
+use super::{Account, Blocking, CONTENTION, CURRENT, DISPATCHER, NORMAL_PRIORITY, run_fairly};
 use crate::pool::has_low_priority;
 
 /// Time after which a thread beyond its share offers the processor to other threads. It is short
@@ -80,11 +80,19 @@ impl Executor {
         drop(queue);
         let this = Arc::clone(self);
         let woken_at = Instant::now();
-        let add_thread = move || drop(NORMAL_PRIORITY.spawn(move || this.work(woken_at)));
         if has_low_priority() {
-            self.blocking.runtime.spawn(async move { add_thread() });
+            self.blocking.runtime.spawn(async move { this.add_thread(woken_at) });
         } else {
-            add_thread();
+            this.add_thread(woken_at);
+        }
+    }
+
+    fn add_thread(self: Arc<Self>, woken_at: Instant) {
+        // A request must not wait behind the timers of all tailnets, nor a task behind a busy tailnet.
+        if self.kind == Kind::Requests || self.account.is_overdrawn() {
+            drop(NORMAL_PRIORITY.spawn(move || self.work(woken_at)));
+        } else {
+            DISPATCHER.submit(move || self.work(woken_at));
         }
     }
 
