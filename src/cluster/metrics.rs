@@ -51,6 +51,8 @@ pub enum Limit {
     Lookups,
     /// The share of a tailnet in the processors; one of its threads pauses
     CpuShare,
+    /// `IDLE_MAX` of running tailnets; the least recently used one stops
+    IdleTailnets,
 }
 
 hydrascale_net::metrics! {

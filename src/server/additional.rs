@@ -1,15 +1,17 @@
 //! Additional tailnets on this replica. One has tasks only while it is in use: while it has clients
 //! or requests here, or while this replica leads and the tailnet has work.
 
-use std::collections::BTreeMap;
+mod idle;
+
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::{self, BoxFuture, join_all};
+use futures::future::join_all;
 use hydrascale_acme::dns_challenge::AdditionalZones;
 use hydrascale_api::OpenRoutes;
-use hydrascale_cluster::{Applied, AppliedChange, Cluster};
+use hydrascale_cluster::{Applied, AppliedChange, Cluster, Limit};
 use hydrascale_config::{Config, ServiceConfig};
 use hydrascale_control::ControlLease;
 use hydrascale_net::tasks::{Tasks, joined};
@@ -35,8 +37,10 @@ const STARTS_MAX: usize = 128;
 /// Time for which a DNS query waits for its tailnet to start. The name server has a limited number of
 /// queries in progress, for all tailnets together.
 const ZONE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum number of handles of evicted tailnets: enough for 50 evictions per second.
+const EVICTED_MAX: usize = 4096;
 
-type Starting = future::Shared<BoxFuture<'static, Option<Arc<TailnetServices>>>>;
+type Starting = idle::Starting<TailnetServices>;
 
 /// Running additional tailnets.
 pub(super) struct AdditionalTailnets {
@@ -44,6 +48,9 @@ pub(super) struct AdditionalTailnets {
     /// Handle of the first tailnet, which opens the others.
     cluster: Cluster,
     running: Mutex<BTreeMap<TailnetId, Running>>,
+    /// Handles of the tailnets that were stopped early, oldest first. They stay for `LINGER`, because
+    /// they have the queued records and the debts of CPU time and log time.
+    evicted: Mutex<VecDeque<(Instant, Cluster)>>,
     /// Notified when a task of a tailnet has ended, which only a fault causes.
     failed: Arc<Notify>,
 }
@@ -55,6 +62,8 @@ struct Running {
     entry: Arc<TailnetEntry>,
     config: ServiceConfig,
     used_at: Instant,
+    /// Last time at which the tailnet had work for this replica as the leader.
+    work_at: Option<Instant>,
     /// Retires the services.
     _guard: DropGuard,
 }
@@ -62,6 +71,10 @@ struct Running {
 impl Running {
     fn started(&self) -> Option<&Arc<TailnetServices>> {
         self.services.peek()?.as_ref()
+    }
+
+    fn had_work_within(&self, period: Duration) -> bool {
+        self.work_at.is_some_and(|at| at.elapsed() < period)
     }
 
     /// Returns false if the services need another configuration, or their tailnet was deleted meanwhile.
@@ -103,6 +116,7 @@ impl AdditionalTailnets {
             }),
             cluster: first.cluster.clone(),
             running: Mutex::default(),
+            evicted: Mutex::default(),
             failed: Arc::default(),
         });
         let weak = Arc::downgrade(&this);
@@ -119,7 +133,13 @@ impl AdditionalTailnets {
     pub(super) fn routes(self: &Arc<Self>) -> OpenRoutes {
         let weak = Arc::downgrade(self);
         Arc::new(move |id| {
-            open(&weak, id).map(|services| Some(services?.http().routes.clone())).boxed()
+            let opening = open(&weak, id);
+            async move {
+                let services = opening.await?;
+                let routes = services.http().routes.clone();
+                Some(idle::holding(routes, services))
+            }
+            .boxed()
         })
     }
 
@@ -169,10 +189,46 @@ impl AdditionalTailnets {
             entry: Arc::clone(entry),
             config,
             used_at: Instant::now(),
+            work_at: running.get(&id).and_then(|outdated| outdated.work_at),
             _guard: retired.drop_guard(),
         };
         running.insert(id, new);
+        drop(running);
+        self.evict_idle();
         Some(services)
+    }
+
+    /// Starts a tailnet that has work for the leader, and protects it from eviction.
+    fn start_work(&self, id: TailnetId) {
+        let _held = self.start(id);
+        if let Some(running) = self.running.lock().get_mut(&id) {
+            running.work_at = Some(Instant::now());
+        }
+    }
+
+    /// Stops the least recently used idle tailnets if there are too many.
+    fn evict_idle(&self) {
+        let all = self.cluster.tailnets();
+        let me = self.cluster.replica_id();
+        let mut running = self.running.lock();
+        let unused = running.iter().filter(|(id, tailnet)| {
+            !idle::is_held(&tailnet.services)
+                && !tailnet.had_work_within(LINGER)
+                && all.get(**id).is_none_or(|state| state.nodes_on(me).next().is_none())
+        });
+        let excess = idle::excess(unused.map(|(id, tailnet)| (tailnet.used_at, *id)).collect());
+        let stopped = Vec::from_iter(excess.iter().filter_map(|id| running.remove(id)));
+        drop(running);
+        for tailnet in stopped {
+            self.cluster.metrics().limit_hit(Limit::IdleTailnets);
+            if let Some(services) = tailnet.started() {
+                let mut evicted = self.evicted.lock();
+                if evicted.len() == EVICTED_MAX {
+                    evicted.pop_front();
+                }
+                evicted.push_back((Instant::now(), services.cluster.clone()));
+            }
+        }
     }
 
     /// Starts the services on a thread of the tailnet. Their tasks run until `retired` is cancelled.
@@ -221,15 +277,12 @@ impl AdditionalTailnets {
             || change.services
             || !change.nodes.is_empty()
             || !change.users.is_empty();
-        let used_at = self.running.lock().get(&id).map(|running| running.used_at);
-        let is_due = match used_at {
-            Some(at) => {
-                !change.tailnets.is_empty()
-                    || has_work && at.elapsed() > CHECK_INTERVAL && self.cluster.leads()
-            }
-            None => has_work && self.cluster.leads(),
-        };
-        if is_due {
+        let had_work =
+            self.running.lock().get(&id).map(|running| running.had_work_within(CHECK_INTERVAL));
+        let is_running = had_work.is_some();
+        if has_work && had_work != Some(true) && self.cluster.leads() {
+            self.start_work(id);
+        } else if is_running && !change.tailnets.is_empty() {
             self.start(id);
         }
     }
@@ -244,15 +297,15 @@ impl AdditionalTailnets {
             let _ = running.services.clone().now_or_never();
             let state = all.get(*id);
             let has_records = state.is_some_and(|state| state.nodes_on(me).next().is_some());
-            if has_records
-                || running.started().is_some_and(|services| Arc::strong_count(services) > 1)
-            {
+            if has_records || idle::is_held(&running.services) {
                 running.used_at = Instant::now();
             }
             let entry = state.and_then(|state| state.entry());
             running.used_at.elapsed() < LINGER
                 && entry.is_none_or(|entry| running.follow(&file, entry))
         });
+        self.evict_idle();
+        self.evicted.lock().retain(|(at, _)| at.elapsed() < LINGER);
         if all.is_single() || !self.cluster.leads() {
             return;
         }
@@ -262,7 +315,7 @@ impl AdditionalTailnets {
             let has_room = running.len() < room || running.contains_key(&id);
             drop(running);
             if has_room {
-                self.start(id);
+                self.start_work(id);
             }
         }
     }
