@@ -22,7 +22,7 @@ use hydrascale_types::{NodeId, UserId};
 use imbl::{OrdMap, Vector};
 use ipnet::Ipv4Net;
 
-use self::approved_routes::{ApprovedRoute, ApprovedRoutes};
+use self::approved_routes::{ApprovedRoute, ApprovedRoutes, SortKey};
 use self::node_lists::NodeLists;
 use self::policy_node::{ChangedNode, PolicyNode};
 use self::policy_users::PolicyUsers;
@@ -411,13 +411,14 @@ impl ApprovedRoutes {
             let routes = node.subnets.iter().chain(&node.exits);
             all.extend(routes.map(|route| (*route, index)));
         }
-        all.sort_unstable_by_key(|(route, index)| (approved_routes::order(*route), *index));
+        all.sort_by_cached_key(|(route, index)| (SortKey::of(*route), *index));
         let routes: Vec<ApprovedRoute> = all
             .chunk_by(|one, next| one.0 == next.0)
             .filter_map(|entries| {
                 let (route, _) = *entries.first()?;
                 Some(ApprovedRoute {
                     route,
+                    key: SortKey::of(route),
                     nodes: entries.iter().map(|(_, index)| *index).collect(),
                 })
             })

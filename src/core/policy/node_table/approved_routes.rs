@@ -29,6 +29,7 @@ pub(crate) struct ApprovedRoutes {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ApprovedRoute {
     pub(crate) route: IpNet,
+    pub(super) key: SortKey,
     /// Nodes that advertise the route, in order.
     pub(crate) nodes: Vec<usize>,
 }
@@ -56,9 +57,8 @@ impl ApprovedRoutes {
 
     /// Returns the number of a route.
     pub(crate) fn number(&self, route: &IpNet) -> Option<usize> {
-        let found =
-            self.routes.binary_search_by_key(&order(*route), |approved| order(approved.route));
-        found.ok()
+        let key = SortKey::of(*route);
+        self.routes.binary_search_by(|approved| approved.key.cmp(&key)).ok()
     }
 
     /// Returns the nodes that advertise a route, in order.
@@ -96,8 +96,23 @@ fn subnet_routers<'a>(routes: impl Iterator<Item = &'a ApprovedRoute>) -> NodeSe
     NodeSet::of(subnets.flat_map(|approved| approved.nodes.iter().copied()))
 }
 
-/// Returns the sort key of a route. Exit routes lead to every term that has a node, so they come first
-/// and keep their numbers when a subnet is added.
-pub(super) fn order(route: IpNet) -> (bool, IpNet) {
-    (route.prefix_len() > 0, route)
+/// Position of a route, as integers, which are faster to compare than IPv6 addresses. Exit routes lead
+/// to every term that has a node, so they come first and keep their numbers when a subnet is added.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct SortKey {
+    is_subnet: bool,
+    is_ipv6: bool,
+    address: u128,
+    prefix_len: u8,
+}
+
+impl SortKey {
+    pub(super) fn of(route: IpNet) -> Self {
+        let (is_ipv6, address) = match route {
+            IpNet::V4(route) => (false, route.addr().to_bits().into()),
+            IpNet::V6(route) => (true, route.addr().to_bits()),
+        };
+        let prefix_len = route.prefix_len();
+        Self { is_subnet: prefix_len > 0, is_ipv6, address, prefix_len }
+    }
 }
