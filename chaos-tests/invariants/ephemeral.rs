@@ -55,6 +55,15 @@ impl EphemeralNodes {
                 offline.check_deletion(operation, node, found);
             }
         }
+        // A stream that opens at a replica that has long been down ends in the same operation.
+        if let Op::OpenMapStream(op) = operation.op
+            && level >= LEVEL_0_2
+            && after.node(NodeId(op.node_id)).is_some_and(|node| node.ephemeral)
+        {
+            let replica = ReplicaId(op.replica_id);
+            let offline = Offline { replica, has_paused: true, kept_until: None, end: None };
+            self.0.insert(NodeId(op.node_id), offline);
+        }
         self.0.retain(|id, _| after.node(*id).is_some() && !after.is_online(*id));
         for offline in self.0.values_mut() {
             offline.has_paused |= offline.is_down(before) || offline.is_down(after);
