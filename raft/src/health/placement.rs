@@ -12,8 +12,8 @@ use super::{Evidence, View};
 /// Smallest gain per write that is worth a transfer. It exceeds the error of the distances.
 const GAIN_MIN: Duration = Duration::from_millis(10);
 
-/// Time for which another voter must be the better place.
-const SETTLING_TIME: Duration = Duration::from_secs(4);
+/// Comparisons in which another voter must be the better place. Each has new probes.
+const SETTLING_COMPARISONS: u32 = 4;
 
 /// Input of one comparison of the leader with the other voters.
 #[derive(Debug, Default)]
@@ -76,7 +76,7 @@ impl Placement {
             .better_place(self.leader?, candidates.map(|(id, _)| *id))
             .filter(|id| self.probations.get(id).is_some_and(|probation| probation.is_over(now)));
         self.misplaced.note(better.is_some(), interval, now);
-        self.misplaced.since_if(SETTLING_TIME).and(better)
+        self.misplaced.since_if(interval.saturating_mul(SETTLING_COMPARISONS)).and(better)
     }
 }
 
@@ -93,8 +93,9 @@ impl Comparison {
             return is_outside(leader).then_some(best);
         }
         let own = self.write_time(leader)?;
-        // Each of the two round trips may have waited for a processor at both ends.
-        let is_only_busy = own <= self.scheduling_delay.saturating_mul(4);
+        // Each of the two round trips may have waited for a processor at both ends. Hosts with
+        // longer timers are expected to wait, even if the leader did not have to just now.
+        let is_only_busy = own <= self.scheduling_delay.saturating_mul(4).max(self.slow / 8);
         let gain = own.saturating_sub(self.write_time(best)?);
         (gain >= GAIN_MIN && !is_only_busy && !self.is_transferring).then_some(best)
     }

@@ -78,6 +78,24 @@ fn a_leader_that_waits_for_the_processor_moves_only_if_it_is_also_distant() {
 }
 
 #[test]
+fn leadership_does_not_move_between_slow_hosts_on_one_network() {
+    for (round_trips, successor) in [([25, 2, 25], None), (CONTINENTS, Some(A))] {
+        let mut cluster = Cluster::new(round_trips);
+        cluster.comparison.slow *= 6;
+        assert_eq!(cluster.successor(B), successor);
+    }
+}
+
+#[test]
+fn with_long_timers_one_comparison_does_not_move_leadership() {
+    let mut cluster = Cluster::new([1, 1, 1]);
+    assert_eq!(cluster.successor(B), None);
+    let Cluster { comparison, .. } = Cluster::new(CONTINENTS);
+    let interval = SECOND * 6;
+    assert_eq!(cluster.placement.decide(&comparison, interval, cluster.now + interval), None);
+}
+
+#[test]
 fn an_unknown_distance_of_the_leader_moves_nothing() {
     let mut cluster = Cluster::new(CONTINENTS);
     cluster.report(B).distances.remove(&C);
