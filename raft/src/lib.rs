@@ -15,6 +15,9 @@
 //!
 //! Each module uses only the modules above it in this table.
 
+// The futures of the cluster tests nest too deeply for the default.
+#![cfg_attr(test, recursion_limit = "256")]
+
 mod backup;
 mod blocking;
 mod cause;
@@ -37,6 +40,7 @@ mod replication;
 mod seeded_runtime;
 #[cfg(any(test, feature = "testing"))]
 pub mod simulation;
+mod socket;
 #[cfg(test)]
 mod testing;
 mod timing;

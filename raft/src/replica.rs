@@ -33,6 +33,7 @@ use crate::membership::init::init_cluster;
 use crate::membership::join::join;
 use crate::membership::rejoin::rejoin;
 use crate::replication::messages::{MessageHandler, SendMessagesError, send_messages};
+use crate::socket::Accept;
 use crate::{
     BootstrapError, BootstrapOutcome, Fatal, InitError, Introducer, JoinError, JoinToken, Lineage,
     ProposeError, Proposed, ReadError, Repair, ReplicaConfig, ReplicaId, StartError, StateMachine,
@@ -151,6 +152,14 @@ impl Replica {
     pub async fn start(
         config: ReplicaConfig,
         listener: TcpListener,
+        machine: Arc<dyn StateMachine>,
+    ) -> Result<Self, StartError> {
+        Self::start_on(config, Box::new(listener), machine).await
+    }
+
+    pub(crate) async fn start_on(
+        config: ReplicaConfig,
+        listener: Box<dyn Accept>,
         machine: Arc<dyn StateMachine>,
     ) -> Result<Self, StartError> {
         let inner = start::start(config, listener, machine).await?;

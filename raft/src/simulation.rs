@@ -3,6 +3,7 @@
 //! controls. The simulation itself is in `chaos-tests/simulation`.
 
 mod disk;
+pub mod host;
 mod network;
 mod secrets;
 
@@ -13,11 +14,10 @@ use openraft::ServerState;
 
 pub use self::disk::{Access, Disk, OpenDisk};
 use self::network::Host;
-pub use self::network::{Network, Stream, Wire};
 pub use self::secrets::Secrets;
 use crate::log::type_config::Member;
 use crate::timing::Timing;
-pub use crate::world::{Vote, World, enter};
+pub use crate::world::{Network, Stream, Vote, Wire, World, enter};
 use crate::{Replica, ReplicaConfig, StartError, StateMachine};
 
 /// Id of every simulated cluster.

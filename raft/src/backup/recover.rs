@@ -289,7 +289,7 @@ fn make(
     }
     making.create()?;
     making.keep_as(&format!("lost-{}", identity.cluster_id))?;
-    let engine: Arc<dyn Engine> = Arc::new(storage::create(making.path())?);
+    let engine = storage::create(making.path())?;
     copy_state(old, &*engine)?;
     open_machine(config, making, &engine, Arc::clone(machine))?.replay(old, before)?;
     new_cluster::create(config, making, &engine, &**machine, &identity.cluster_id)?;

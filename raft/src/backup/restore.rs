@@ -2,7 +2,6 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
 
 use prost::Message;
 
@@ -60,7 +59,6 @@ fn fill(
 ) -> Result<Restored, RestoreError> {
     let failed = |error: NewClusterError| RestoreError::of(dir.path(), error);
     let engine = storage::create(dir.path()).map_err(|error| failed(error.into()))?;
-    let engine: Arc<dyn Engine> = Arc::new(engine);
     let backup = copy_rows(input, config.levels, &*engine).map_err(|error| match error {
         CopyError::Backup(error) => RestoreError::Backup(error),
         CopyError::NewCluster(error) => failed(error),

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use tokio::time::timeout;
 
 use super::harness::{POISON, Sums, TIMEOUT, TestCluster, TestReplica, add};
-use crate::log::engine::{Engine as _, Table, WriteBatch};
+use crate::log::engine::{Table, WriteBatch};
 use crate::log::storage;
 use crate::{Fatal, RecoverError, StateMachine, Status, examine, recover};
 

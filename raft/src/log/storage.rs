@@ -106,8 +106,7 @@ impl Storage {
         fs::create_dir_all(&config.dir).map_err(unusable)?;
         let database = config.dir.join(DATABASE_DIR);
         check::version(&database, config.levels)?;
-        let engine = RocksEngine::open(&database)?;
-        Self::open_on(Arc::new(engine), config, machine)
+        Self::open_on(open_engine(&database)?, config, machine)
     }
 
     /// Opens the storage on a given engine, with snapshots in the configured directory.
@@ -248,13 +247,23 @@ impl Storage {
     }
 }
 
+/// Opens or creates the database in `path`.
+fn open_engine(path: &Path) -> Result<Arc<dyn Engine>, EngineError> {
+    #[cfg(any(test, feature = "testing"))]
+    if crate::world::host().is_some() {
+        let engine = crate::log::engine::sim::files::open(path)?;
+        return Ok(engine);
+    }
+    Ok(Arc::new(RocksEngine::open(path)?))
+}
+
 /// Creates the empty database of a new store below `dir`.
 ///
 /// # Errors
 /// The database cannot be created, or exists with another format.
-pub(crate) fn create(dir: &Path) -> Result<RocksEngine, OpenError> {
-    let engine = RocksEngine::open(&dir.join(DATABASE_DIR))?;
-    check::format(&engine)?;
+pub(crate) fn create(dir: &Path) -> Result<Arc<dyn Engine>, OpenError> {
+    let engine = open_engine(&dir.join(DATABASE_DIR))?;
+    check::format(&*engine)?;
     Ok(engine)
 }
 
@@ -273,7 +282,7 @@ pub(crate) fn open_stopped(
     fs::metadata(&database)
         .map_err(|source| OpenError::DataDir { dir: database.clone(), source })?;
     check::version(&database, levels)?;
-    let engine: Arc<dyn Engine> = Arc::new(RocksEngine::open(&database)?);
+    let engine = open_engine(&database)?;
     check::format(&*engine)?;
     check::cluster(&*engine, Some(cluster_id))?;
     let snapshots =

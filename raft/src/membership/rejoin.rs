@@ -10,19 +10,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
-use futures::{StreamExt, stream};
 use hydrascale_proto::raft::v1 as pb;
 use hydrascale_proto::raft::v1::join_reply::Result as Answer;
 use hydrascale_runtime::chain;
 use prost::Message;
 use rustls::ServerConfig;
 use time::OffsetDateTime;
-use tokio::net::{TcpListener, lookup_host};
+use tokio::net::lookup_host;
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
 use super::join::{JOIN_TIMEOUT, RequestError, dial, dir_error, request, settle};
 use crate::replication::core::Core;
+use crate::socket::Accept;
 use crate::timing::Timing;
 use crate::trust::identity::{DataDir, Identity};
 use crate::trust::tls::{
@@ -54,7 +55,7 @@ enum Proof {
 /// Gets the next identity for a stopped replica. Waits while the others have no quorum.
 pub(crate) async fn rejoin(
     config: &ReplicaConfig,
-    listener: &TcpListener,
+    listener: &dyn Accept,
 ) -> Result<ReplicaId, JoinError> {
     let dir = DataDir::new(&config.data_dir);
     let identity = dir.identity().ok().flatten();
@@ -269,20 +270,19 @@ async fn accept(
 }
 
 /// Completes handshakes with the next key, by which the leader sees who listens at this address.
-async fn show_key(listener: &TcpListener, server: Arc<ServerConfig>, timing: Timing) -> Infallible {
+async fn show_key(listener: &dyn Accept, server: Arc<ServerConfig>, timing: Timing) -> Infallible {
     let acceptor = TlsAcceptor::from(server);
+    let mut handshakes = JoinSet::new();
     loop {
-        let accepted = stream::repeat(())
-            .then(|()| listener.accept())
-            .take_while(|connection| std::future::ready(connection.is_ok()));
-        accepted
-            .for_each_concurrent(ADDRESSES_MAX, |connection| async {
-                if let Ok((stream, _)) = connection {
-                    let _ = timeout(timing.connect(), acceptor.accept(stream)).await;
-                }
-            })
-            .await;
-        sleep(ROUND).await;
+        if handshakes.len() >= ADDRESSES_MAX {
+            handshakes.join_next().await;
+        }
+        let Ok((socket, _)) = listener.accept_socket().await else {
+            sleep(ROUND).await;
+            continue;
+        };
+        let handshake = timeout(timing.connect(), acceptor.accept(socket));
+        handshakes.spawn(async { handshake.await.is_ok() });
     }
 }
 

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_budget::{Budget, Limits, Permit, Source};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
 use super::connection::Connections;
 use crate::counters::Counters;
 use crate::replication::network::PeerInfo;
+use crate::socket::{Accept, Socket};
 use crate::timing::Timing;
 use crate::trust::tls::Tls;
 
@@ -46,15 +46,15 @@ impl Listener {
     }
 
     /// Serves until connections are drained or closed.
-    pub(crate) fn spawn(self, tcp: TcpListener) {
+    pub(crate) fn spawn(self, tcp: Box<dyn Accept>) {
         let serving = self.serving.clone();
         serving.accept_with(Arc::new(self).accept(tcp));
     }
 
-    async fn accept(self: Arc<Self>, tcp: TcpListener) {
+    async fn accept(self: Arc<Self>, tcp: Box<dyn Accept>) {
         loop {
-            let (stream, source) = match tcp.accept().await {
-                Ok((stream, remote)) => (stream, Source::from(remote.ip())),
+            let (stream, source) = match tcp.accept_socket().await {
+                Ok((stream, remote)) => (stream, Source::from(remote)),
                 Err(error) => {
                     tracing::warn!(%error, "peer listener failed to accept a connection");
                     sleep(ACCEPT_PAUSE).await;
@@ -75,12 +75,10 @@ impl Listener {
         }
     }
 
-    async fn handshake_and_serve(&self, stream: TcpStream, source: Source, permit: &Permit) {
+    async fn handshake_and_serve(&self, stream: Socket, source: Source, permit: &Permit) {
         if permit.wait_turn().await.is_err() {
             return self.counters.connections_refused.add_one();
         }
-        // Heartbeats are small and urgent.
-        let _ = stream.set_nodelay(true);
         let acceptor = TlsAcceptor::from(self.tls.server());
         let accepted = timeout(self.timing.handshake(), acceptor.accept(stream)).await;
         let Ok(Ok(stream)) = accepted else {

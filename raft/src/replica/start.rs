@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
-use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -36,6 +35,7 @@ use crate::replication::network::{
     AddressBook, ConnectionPool, Dialer, Guard, Inbound, Incarnations, LeaderContact,
     NetworkFactory, RemovedReplicas, Transport,
 };
+use crate::socket::Accept;
 use crate::timing::{MULTIPLIERS, Timing};
 use crate::trust::identity::{DataDir, Identity, IdentityError};
 use crate::trust::tls::{Credentials, PeerName, Tls};
@@ -43,7 +43,7 @@ use crate::{FEATURE_LEVELS, Levels, ReplicaConfig, StateMachine};
 
 pub(super) async fn start(
     config: ReplicaConfig,
-    listener: TcpListener,
+    listener: Box<dyn Accept>,
     machine: Arc<dyn StateMachine>,
 ) -> Result<Inner, StartError> {
     check_config(&config)?;
@@ -327,7 +327,7 @@ fn check_config(config: &ReplicaConfig) -> Result<(), StartError> {
 }
 
 /// Serves the peer listener; requests wait in the queue of consensus until it runs.
-fn serve(prepared: &Prepared, listener: TcpListener) {
+fn serve(prepared: &Prepared, listener: Box<dyn Accept>) {
     let core = &prepared.core;
     let counters = Arc::clone(&core.counters);
     let serving = connections(prepared);

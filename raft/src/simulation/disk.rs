@@ -24,7 +24,7 @@ use crate::{BackupError, Cause, Row, backup};
 
 /// Contents of a disk.
 #[derive(Clone, Default)]
-pub struct Disk(Arc<SimEngine>);
+pub struct Disk(pub(super) Arc<SimEngine>);
 
 impl Disk {
     /// Creates a disk whose log has the membership of the voters `ids`, and then `entries` copies of

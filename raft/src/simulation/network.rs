@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tonic::codegen::http::Uri;
 use tower::service_fn;
 
@@ -15,23 +14,7 @@ use super::CLUSTER;
 use crate::replica::connection::Connections;
 use crate::replication::network::{ConnectionClass, PeerChannel, PeerInfo, Transport, channel};
 use crate::trust::tls::PeerName;
-
-/// Stream of bytes in both directions.
-pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
-
-/// One end of a connection.
-pub type Wire = Box<dyn Stream>;
-
-/// Network interface of one start of a replica.
-pub trait Network: Send + Sync {
-    /// Connects to another replica; the caller sets the timeout.
-    fn connect(&self, to: u64) -> BoxFuture<'_, io::Result<Wire>>;
-
-    /// Waits for a connection, and returns it with the id of the replica at its other end.
-    fn accept(&self) -> BoxFuture<'_, Option<(u64, Wire)>>;
-}
+use crate::world::{Network, Wire};
 
 /// Adapter from a [`Network`] to the transport and the listener of a replica.
 #[derive(Clone)]

@@ -3,6 +3,8 @@
 //! Reads see every write; only synced batches are durable. [`SimEngine::crash`] returns the engine
 //! that a restart finds after a power loss that preserved some prefix of the unsynced batches.
 
+pub(crate) mod files;
+
 use std::collections::BTreeMap;
 use std::ops::Bound;
 

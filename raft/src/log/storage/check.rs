@@ -17,6 +17,10 @@ use crate::log::{meta, records};
 /// Checks the format, the feature level and the completeness of the database in `path` before it is
 /// opened for writing, which changes its files. Other errors are left to that step.
 pub(super) fn version(path: &Path, levels: Levels) -> Result<(), OpenError> {
+    #[cfg(any(test, feature = "testing"))]
+    if crate::world::host().is_some() {
+        return Ok(());
+    }
     let checked = RocksEngine::read_only(path, &[Table::Meta, Table::Cluster], |database| {
         has_format(database)?;
         // During a snapshot install the records are incomplete.

@@ -10,13 +10,14 @@ use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use rustls::{CertificateError, ClientConfig};
 use rustls_pki_types::ServerName;
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::lookup_host;
 use tokio::runtime::Handle;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::{AddressBook, Move};
 use crate::DialOverrides;
+use crate::socket::{self, Socket};
 use crate::trust::tls::{PeerName, Tls};
 
 /// Connects to replicas by their id.
@@ -40,7 +41,7 @@ impl fmt::Debug for Dialer {
 }
 
 /// A connection to another replica, as hyper expects it.
-pub(crate) type PeerStream = TokioIo<TlsStream<TcpStream>>;
+pub(crate) type PeerStream = TokioIo<TlsStream<Socket>>;
 
 impl Dialer {
     /// Creates a dialer for the replica `own`; TCP and TLS together may take `timeout`.
@@ -157,7 +158,7 @@ impl Dialer {
         let Some(addr) = self.address(target) else {
             return false;
         };
-        let connected = tokio::time::timeout(self.timeout, TcpStream::connect(addr)).await;
+        let connected = tokio::time::timeout(self.timeout, socket::connect(&addr)).await;
         connected.is_ok_and(|tcp| {
             tcp.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
         })
@@ -183,11 +184,8 @@ pub(crate) async fn connect(
     let server_name = ServerName::try_from(name.to_owned())
         .map_err(|_| DialError::Name { name: name.to_owned() })?;
     let connecting = async {
-        let tcp = TcpStream::connect(addr)
+        let tcp = socket::connect(addr)
             .await
-            .map_err(|source| DialError::Connect { addr: addr.to_owned(), source })?;
-        // Heartbeats are small and urgent.
-        tcp.set_nodelay(true)
             .map_err(|source| DialError::Connect { addr: addr.to_owned(), source })?;
         let stream = TlsConnector::from(tls).connect(server_name, tcp).await;
         stream.map_err(|source| refused_handshake(addr, source))
