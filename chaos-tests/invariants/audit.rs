@@ -142,7 +142,7 @@ fn check_trim(operation: &Operation<'_>, limits: &TrimAudit, found: &mut Vec<Vio
             AuditChain::Changes | AuditChain::Logins | AuditChain::Joins => limits.bytes_max,
             AuditChain::Refusals | AuditChain::Anonymous => limits.bytes_max / 4,
         };
-        let is_due = record.at_ms < limits.before_ms || *size > bytes_max;
+        let is_due = id < limits.before_id || record.at_ms < limits.before_ms || *size > bytes_max;
         require!(found, Audit, is_due, "record {id} was deleted within its retention");
         deleted += 1;
     }

@@ -67,7 +67,7 @@ fn rows_max(state: &State, table: &str) -> usize {
         "sign_ins" => 2048,
         "ssh_approvals" => 4096,
         "dns_challenges" | "funnel_records" => 16_384,
-        "refused_clients" | "policy_references" => 1,
+        "refused_clients" | "policy_references" | "running_time" => 1,
         "reservations" => 10_000,
         // Each row belongs to an entity or to one of its creators, which `creators.rs` checks.
         "creators" => usize::MAX,

@@ -24,6 +24,7 @@ mod preconditions;
 pub mod revocation;
 mod routers;
 mod rows;
+mod running_time;
 mod settings;
 mod state;
 mod violation;

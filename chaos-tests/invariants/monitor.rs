@@ -13,7 +13,7 @@ use crate::violation::require;
 use crate::work::RevokedNodes;
 use crate::{
     Violation, access, accounts, address_pools, audit, batch, bounds, change, check_state,
-    creators, events, history, paths, preconditions, settings, work,
+    creators, events, history, paths, preconditions, running_time, settings, work,
 };
 
 /// Command with its effect.
@@ -73,6 +73,7 @@ impl Monitor {
             paths::check(operation, &mut found);
             preconditions::check(operation, &mut found);
             history::check(operation, &mut found);
+            running_time::check(operation, step.ctx.level, &mut found);
             settings::check(operation, &mut found);
             work::check(operation, step.ctx.level, &mut found);
             if position == 1 {

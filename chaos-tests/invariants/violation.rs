@@ -37,6 +37,8 @@ pub enum Invariant {
     Paths,
     /// Only a node that is absent is pruned, or loses its name to a node that replaces it.
     Absence,
+    /// Only time that a leader has measured counts towards retention.
+    Retention,
     /// Access on request starts by the decision of someone else, and ends on time.
     Access,
     /// Settings change only as requested, and stay within the operator's limits.
@@ -64,6 +66,7 @@ impl fmt::Display for Invariant {
             Self::History => "history",
             Self::Paths => "order of paths",
             Self::Absence => "absence",
+            Self::Retention => "retention",
             Self::Access => "access on request",
             Self::Settings => "settings",
             Self::Routers => "choice of routers",

@@ -10,8 +10,9 @@ use std::time::Duration;
 use hydrascale_cluster::{JOBS, JobInput};
 use hydrascale_config::{AuditRetention, Config, Environment};
 use hydrascale_invariants::{TableSize, table_sizes};
-use hydrascale_proto::state::v1::Tick;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{RecordRunningTime, Tick};
+use hydrascale_state::AUDIT_TRIM_ACTION;
 use hydrascale_types::{ReplicaId, Timestamp};
 use serde_json::json;
 
@@ -30,6 +31,7 @@ const EXPIRED_RETENTION: Duration = DAY.saturating_mul(30);
 /// Lower than the defaults of `audit`, so that both limits are reached in the first half year.
 const AUDIT_AGE_MAX: Duration = DAY.saturating_mul(90);
 const AUDIT_BYTES_MAX: u64 = 1 << 20;
+const AUDIT_RECORDS_MIN: usize = 100;
 
 /// Tables that the churn must fill. Without rows in each, the run is void.
 const CHURNED: [&str; 17] = [
@@ -92,14 +94,17 @@ fn run(pause: Duration, has_retention: bool) -> Year {
     }
 }
 
-/// Lets time pass, with a tick at each deadline.
+/// Lets running time pass, with a tick at each deadline.
 fn pass(tailnet: &mut Churn, time: Duration) -> Done<()> {
+    let from_ms = tailnet.now.unix_ms();
     let end = tailnet.now.saturating_add(time);
     while let Some(at) = tailnet.state().next_deadline().filter(|at| *at <= end) {
         tailnet.now = tailnet.now.max(at);
         tailnet.apply(Op::Tick(Tick {}))?;
     }
     tailnet.now = end;
+    tailnet
+        .apply(RecordRunningTime { from_ms, elapsed_ms: end.unix_ms().abs_diff(from_ms) }.into())?;
     Ok(())
 }
 
@@ -116,9 +121,17 @@ fn config() -> Config {
 fn run_jobs(tailnet: &mut Churn, config: &Config) -> Done<()> {
     let leader = ReplicaId(1);
     let now = tailnet.now;
+    let running_time = &tailnet.state().running_time();
     for job in JOBS {
         let due = |tailnet: &Churn| {
-            (job.due)(&JobInput { state: tailnet.state(), config, leader, now, level: None })
+            (job.due)(&JobInput {
+                state: tailnet.state(),
+                config,
+                leader,
+                now,
+                running_time,
+                level: None,
+            })
         };
         for _ in 0..job.rounds_max {
             for op in due(tailnet) {
@@ -140,7 +153,9 @@ fn check_retention(tailnet: &Churn) -> Done<()> {
     let old_key = state.pre_auth_keys().find(|key| {
         exceeds(key.revoked_at, REVOKED_RETENTION) || exceeds(key.expires_at, EXPIRED_RETENTION)
     });
-    let oldest = state.audit_log().after(0).next();
+    let entries = state.audit_log().after(0).filter_map(|record| record.entry.as_ref());
+    let count = entries.filter(|entry| entry.action != AUDIT_TRIM_ACTION).count();
+    let oldest = state.audit_log().after(0).next().filter(|_| count > AUDIT_RECORDS_MIN);
     let recorded_at = oldest.map(|record| Timestamp::from_unix_ms(record.at_ms));
     match old_key {
         Some(key) => Err(format!("pre-auth key {} still exists at {now}", key.id)),

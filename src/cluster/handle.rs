@@ -77,6 +77,8 @@ pub(super) struct ThisReplica {
     id: ReplicaId,
     incarnation: u64,
     metrics: ClusterMetrics,
+    /// View of the first tailnet, which stores the running time.
+    pub(super) first_view: Arc<View>,
     pub(super) freshness: Freshness,
     caught_up: CaughtUp,
     pub(super) stale_service: Arc<StaleService>,
@@ -136,6 +138,7 @@ impl Cluster {
             incarnation,
             path_links: Arc::new(PathLinks::new(metrics.clone())),
             metrics,
+            first_view: Arc::clone(&machine.first),
             caught_up: CaughtUp::spawn(Arc::clone(&consensus), &mut tasks),
             freshness: Freshness::spawn(Arc::clone(&consensus), &mut tasks),
             stale_service: Arc::new(StaleService::new()),

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use hydrascale_config::Config;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_state::{Change, State};
+use hydrascale_state::{Change, RunningTime, State};
 use hydrascale_types::{ReplicaId, Timestamp};
 
 pub use self::runner::run_jobs;
@@ -28,6 +28,8 @@ pub struct JobInput<'a> {
     pub leader: ReplicaId,
     /// Cluster time.
     pub now: Timestamp,
+    /// Running time of the cluster. Use it instead of `now` to decide what to delete.
+    pub running_time: &'a RunningTime,
     /// Feature level of the cluster, if it is known.
     pub level: Option<u32>,
 }

@@ -31,6 +31,7 @@ mod proposals;
 mod replicated;
 mod report;
 mod route_approval;
+mod running_time;
 pub mod secrets;
 mod settings;
 mod soft;

@@ -5,12 +5,15 @@
 //! cluster.ok(op::delete_node(1)).await;
 //! ```
 
+use std::time::Duration;
+
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreateTailnet, Done};
 use hydrascale_state::testing::Builder;
 pub use hydrascale_state::testing::{Tailnet, op};
 use hydrascale_types::{ReplicaId, TailnetId};
 
+use crate::running_time::measurement;
 use crate::{Cluster, LocalControl, ProposeError};
 
 /// Start of a described tailnet.
@@ -41,6 +44,13 @@ impl Cluster {
         };
         let id = TailnetId(self.ok(op).await.id);
         self.open(id).expect("the tailnet was just created")
+    }
+
+    /// Advances the clock, and records that time as running time.
+    pub async fn run_for(&self, control: &LocalControl, time: Duration) {
+        let op = measurement(self.now(), time);
+        control.advance(time);
+        self.ok(op).await;
     }
 
     /// Drains a replica or undrains it.

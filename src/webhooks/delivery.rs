@@ -32,7 +32,7 @@ const CHAT_PAUSE: Duration = Duration::from_secs(1);
 const RETRY_MIN: Duration = Duration::from_secs(1);
 /// Longest pause, and so the longest wait of an endpoint that works again.
 const RETRY_MAX: Duration = Duration::from_mins(1);
-/// Age at which an event is dropped after a failure: longer than a weekend.
+/// Running time after which an event is dropped after a failure: longer than a weekend.
 pub(super) const EVENT_AGE_MAX: Duration = Duration::from_hours(72);
 /// Number of consecutive failures that raise an alarm. Its reason is renewed when the number has
 /// doubled, so that an endpoint cannot fill the log with changing answers.
@@ -184,7 +184,8 @@ impl Delivery {
 
     async fn drop_old_events(&self, state: &State, id: u64) {
         let queue = state.webhooks().queue(id);
-        let old = queue.take_while(|event| self.age(event.at_ms) > EVENT_AGE_MAX);
+        let cutoff = self.cluster.running_time().cutoff(EVENT_AGE_MAX);
+        let old = queue.take_while(|event| cutoff.is_some_and(|at| event.at_ms <= at.unix_ms()));
         if let Some(event) = old.last() {
             self.dequeue(id, event.number, true).await;
         }

@@ -95,6 +95,10 @@ async fn a_failing_endpoint_causes_few_writes_and_loses_old_events_with_an_alarm
     assert!(senders.cluster.applied_index() <= index + 3);
 
     senders.control.advance(EVENT_AGE_MAX);
+    senders.pass(80).await;
+    assert_eq!(senders.metrics.dropped.get(), 0, "a clock jump does not age events");
+
+    senders.cluster.run_for(&senders.control, EVENT_AGE_MAX).await;
     senders.user("bob").await;
     senders.pass(80).await;
     assert_eq!(senders.metrics.dropped.get(), 1);

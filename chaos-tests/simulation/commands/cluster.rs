@@ -122,6 +122,14 @@ impl<'a> Draw<'a> {
         Ok(v1::ResetTime { time_ms })
     }
 
+    pub(super) fn record_running_time(&self) -> Drawn<v1::RecordRunningTime> {
+        let durations = [1000, MINUTE_MS, 8 * DAY_MS];
+        Ok(v1::RecordRunningTime {
+            from_ms: self.now.unix_ms().saturating_sub_unsigned(self.one_of(durations)),
+            elapsed_ms: self.one_of(durations),
+        })
+    }
+
     pub(super) fn reseal_noise_key(&self) -> Drawn<v1::ResealNoiseKey> {
         let stored = self.state.noise_private_key().unwrap_or_default();
         Ok(v1::ResealNoiseKey {

@@ -78,6 +78,7 @@ commands! {
     InitTailnet 1 init_tailnet,
     Tick 4 tick,
     ResetTime 2 reset_time,
+    RecordRunningTime 2 record_running_time,
     UpdateSettings 2 update_settings,
     ChangeSettings 4 change_settings,
     OverrideSettings 2 override_settings,

@@ -140,6 +140,7 @@ impl Draw<'_> {
         let age = self.one_of([0, MINUTE_MS, 30 * DAY_MS]);
         Ok(v1::TrimAudit {
             before_ms: self.now.unix_ms().saturating_sub_unsigned(age),
+            before_id: self.one_of([0, 0, 0, 20]),
             bytes_max: self.one_of([2000, 20_000]),
             replica_id: self.replica_id().unwrap_or_default(),
         })

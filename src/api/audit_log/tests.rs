@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use hydrascale_api_types::audit::{AuditRecord, Verifier, VerifyError};
 use hydrascale_config::SyslogAddress;
+use hydrascale_proto::state::v1::TrimAudit;
 use serde_json::{Value, json};
 use tokio::net::UnixDatagram;
 
@@ -59,17 +60,8 @@ async fn the_removal_of_a_whole_chain_is_detected_and_retention_is_not_reported(
     assert_eq!(records.remove(2).chain, "refusals");
     assert_eq!(verify(&records), Err(VerifyError::Removed(2, 4)));
 
-    tailnet.control.advance(Duration::from_secs(7200));
     tailnet.user("carol").await;
-    let cluster = &tailnet.cluster;
-    let trim = || {
-        let age_max = Duration::from_secs(1);
-        let leader = cluster.replica_id();
-        cluster.state().audit_log().trim_command(age_max, u64::MAX, leader, cluster.now())
-    };
-    while let Some(op) = trim() {
-        cluster.ok(op).await;
-    }
+    tailnet.cluster.ok(TrimAudit { before_id: 6, bytes_max: u64::MAX, ..Default::default() }).await;
     let records = export(&tailnet).await;
     let ids: Vec<&str> = records.iter().map(|record| &*record.id).collect();
     assert_eq!((ids, verify(&records)), (vec!["3", "6", "7"], Ok(3)));

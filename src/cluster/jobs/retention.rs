@@ -1,19 +1,25 @@
 //! Jobs that delete old pre-auth keys and audit records.
 
+use std::time::Duration;
+
 use hydrascale_config::AuditRetention;
 use hydrascale_proto::state::v1::DeletePreAuthKey;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_raft::LEVEL_0_2;
+use hydrascale_types::Timestamp;
 
 use super::JobInput;
 
 /// Maximum number of keys that one run deletes in an additional tailnet, because others wait for it.
 const KEYS_MAX: usize = 1000;
+/// Longest retention that follows the cluster time while the cluster cannot record running time.
+const SHORT_RETENTION: Duration = Duration::from_hours(1);
 
 /// Deletes the pre-auth keys that were revoked, used or expired long enough ago.
 pub(super) fn delete_keys(input: &JobInput<'_>) -> Vec<Op> {
     let retention = input.config.retention(input.state);
-    let [revoked, expired] = [retention.revoked_keys, retention.expired_keys]
-        .map(|period| Some(input.now.saturating_sub(period?)));
+    let [revoked, expired] =
+        [retention.revoked_keys, retention.expired_keys].map(|period| cutoff(input, period?));
     let mut keys = input.state.pre_auth_keys_to_delete(revoked, expired);
     if !input.state.is_first() {
         keys.truncate(KEYS_MAX);
@@ -21,9 +27,19 @@ pub(super) fn delete_keys(input: &JobInput<'_>) -> Vec<Op> {
     keys.into_iter().map(|key_id| DeletePreAuthKey { key_id }.into()).collect()
 }
 
+fn cutoff(input: &JobInput<'_>, period: Duration) -> Option<Timestamp> {
+    // A short retention frees a quota, which cannot wait for the end of an upgrade.
+    if period <= SHORT_RETENTION && input.level.is_some_and(|level| level < LEVEL_0_2) {
+        Some(input.now.saturating_sub(period))
+    } else {
+        input.running_time.cutoff(period)
+    }
+}
+
 /// Deletes one batch of the audit records that exceed the maximum age or size.
 pub(super) fn trim_audit(input: &JobInput<'_>) -> Vec<Op> {
-    let AuditRetention { age_max, bytes_max } = input.config.retention(input.state).audit;
-    let op = input.state.audit_log().trim_command(age_max, bytes_max, input.leader, input.now);
+    let JobInput { state, config, leader, running_time, now, .. } = *input;
+    let AuditRetention { age_max, bytes_max } = config.retention(state).audit;
+    let op = state.audit_log().trim_command(age_max, bytes_max, leader, running_time, now);
     Vec::from_iter(op.map(Op::TrimAudit))
 }

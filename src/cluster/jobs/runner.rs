@@ -18,7 +18,7 @@ use tracing::Instrument;
 
 use super::{JOBS, Job, JobInput};
 use crate::report::alarms;
-use crate::{AppliedChange, Cluster, ProposeError};
+use crate::{AppliedChange, Cluster, ProposeError, running_time};
 
 /// Pause after a run whose commands did not commit.
 pub(super) const RETRY_DELAY: Duration = Duration::from_secs(2);
@@ -30,7 +30,7 @@ const SWEEP_CONCURRENCY: usize = 16;
 /// Runs the jobs of a tailnet while this replica leads. Never returns.
 ///
 /// An idle tailnet has no tasks. The first tailnet therefore runs the jobs that cover idle tailnets
-/// for all others.
+/// for all others. It also measures the running time.
 pub async fn run_jobs(cluster: Cluster, config: Reloadable<Config>) {
     let runner = |job| Runner { job, cluster: cluster.clone(), config: config.clone() };
     let run_all = || async {
@@ -38,7 +38,12 @@ pub async fn run_jobs(cluster: Cluster, config: Reloadable<Config>) {
         let swept = JOBS.iter().filter(|job| cluster.is_first() && job.covers_idle);
         let own_runs = join_all(own.map(|job| runner(job).repeat()));
         let sweeps = join_all(swept.map(|job| runner(job).repeat_sweep()));
-        tokio::join!(own_runs, sweeps);
+        let measuring = async {
+            if cluster.is_first() {
+                running_time::measure(&cluster, &config).await;
+            }
+        };
+        tokio::join!(own_runs, sweeps, measuring);
     };
     cluster.while_leading("jobs", run_all).await;
 }
@@ -144,9 +149,17 @@ impl Runner {
         let config = self.config.get();
         let leader = self.cluster.replica_id();
         let now = self.cluster.now();
+        let running_time = self.cluster.running_time();
         let level = self.cluster.status().feature_level;
         move |state| match state.tailnet() {
-            Some(_) => due(&JobInput { state, config: &config, leader, now, level }),
+            Some(_) => due(&JobInput {
+                state,
+                config: &config,
+                leader,
+                now,
+                running_time: &running_time,
+                level,
+            }),
             // The tailnet is not created yet, or was removed.
             None => Vec::new(),
         }

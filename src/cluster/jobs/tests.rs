@@ -40,10 +40,20 @@ async fn add_key(cluster: &Cluster) {
         action: "preauthkey.create".to_owned(),
         target: String::new(),
     };
-    cluster.propose_audited(key.into(), event.clone()).await.unwrap();
-    // Retention keeps the newest record.
-    let newest = AuditEvent { actor: "bob".to_owned(), ..event };
-    cluster.propose_audited(op::create_user("bob"), newest).await.unwrap();
+    cluster.propose_audited(key.into(), event).await.unwrap();
+    // Retention keeps this many of the newest records.
+    add_records(cluster, "bob", 100).await;
+}
+
+async fn add_records(cluster: &Cluster, actor: &str, count: usize) {
+    let entry = pb::AuditEntry { actor: actor.to_owned(), ..Default::default() };
+    cluster.ok(pb::RecordAudit { entries: vec![entry; count] }).await;
+}
+
+fn record_count(cluster: &Cluster, actor: &str) -> usize {
+    let state = cluster.state();
+    let entries = state.audit_log().after(0).filter_map(|record| record.entry.as_ref());
+    entries.filter(|entry| entry.actor == actor).count()
 }
 
 fn key_count(cluster: &Cluster) -> usize {
@@ -61,27 +71,59 @@ fn metrics(cluster: &Cluster) -> String {
 #[tokio::test(start_paused = true)]
 async fn each_tailnet_has_its_own_retention_also_while_it_is_idle() {
     let (first, control) = Tailnet::builder().start().await;
+    first.finalize_upgrade().await.unwrap();
     let idle = first.create_tailnet("acme").await;
     add_key(&first).await;
     add_key(&idle).await;
     start(&first, "preauth_keys: {expired_retention: 24h}\naudit: {max_age: 240h}").await;
-    let has_record = |cluster: &Cluster| {
-        let state = cluster.state();
-        let mut entries = state.audit_log().after(0).filter_map(|record| record.entry.as_ref());
-        entries.any(|entry| entry.actor == "ann")
-    };
+    let has_record = |cluster: &Cluster| record_count(cluster, "ann") > 0;
     for (days, keys, records) in [
         (0, [1, 1], [true, true]),
         (2, [0, 1], [true, true]),
         (30, [0, 0], [false, true]),
         (365, [0, 0], [false, false]),
     ] {
-        control.advance(days * DAY);
+        first.run_for(&control, days * DAY).await;
         sleep(MINUTE).await;
         assert_eq!([&first, &idle].map(key_count), keys, "{days}");
         assert_eq!([&first, &idle].map(has_record), records, "{days}");
     }
     assert!(metrics(&first).contains(r#"job_runs_total{name="delete_keys",result="applied"} 2"#));
+}
+
+#[tokio::test(start_paused = true)]
+async fn clocks_that_are_two_years_ahead_for_70_s_erase_nothing() {
+    for is_upgraded in [false, true] {
+        let (first, control) = Tailnet::builder().start().await;
+        let idle = first.create_tailnet("acme").await;
+        add_key(&first).await;
+        add_key(&idle).await;
+        if is_upgraded {
+            first.finalize_upgrade().await.unwrap();
+        }
+        start(&first, "").await;
+        control.advance(730 * DAY);
+        sleep(70 * MOMENT).await;
+        // The cluster time stays ahead until an operator resets it.
+        sleep(3 * MINUTE).await;
+        for cluster in [&first, &idle] {
+            assert_eq!((key_count(cluster), record_count(cluster, "ann")), (1, 1));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_leader_records_its_running_time_in_few_entries() {
+    let (cluster, control) = Tailnet::builder().start().await;
+    cluster.finalize_upgrade().await.unwrap();
+    start(&cluster, "").await;
+    let index = cluster.applied_index();
+    for _ in 0..35 {
+        control.advance(MINUTE);
+        sleep(MINUTE).await;
+    }
+    assert_eq!(cluster.running_time().total(), 35 * MINUTE);
+    assert_eq!(cluster.applied_index(), index + 6);
 }
 
 #[tokio::test]
@@ -96,7 +138,7 @@ async fn a_follower_runs_no_job() {
     control.join(ReplicaId(2)).await.unwrap();
     add_key(&cluster).await;
     start(&cluster, "").await;
-    control.advance(40 * DAY);
+    cluster.run_for(&control, 40 * DAY).await;
     for (leader, keys) in [(2, 1), (1, 0)] {
         cluster.transfer_leadership(Some(ReplicaId(leader))).await.unwrap();
         sleep(2 * MINUTE).await;
@@ -111,7 +153,7 @@ async fn a_run_that_fails_is_repeated_before_its_interval() {
     let expires_at_ms = Some(cluster.now().saturating_add(MINUTE).unix_ms());
     cluster.ok(pb::CreatePreAuthKey { expires_at_ms, ..auth_key("second", 1) }).await;
     start(&cluster, "").await;
-    control.advance(40 * DAY);
+    cluster.run_for(&control, 40 * DAY).await;
     control.set_discard_outcomes(true);
     sleep(MINUTE).await;
     assert!(metrics(&cluster).contains(r#"{name="delete_keys",result="unknown"} 1"#));

@@ -127,7 +127,9 @@ impl AuditLog {
             let older = members.ids.iter().take(members.ids.len().saturating_sub(1));
             let records = older.filter_map(|id| self.records.get(id));
             let excess = records.take_while(move |record| {
-                let is_excess = record.at_ms < limits.before_ms || bytes > chain.bytes_max(limits);
+                let is_excess = record.id < limits.before_id
+                    || record.at_ms < limits.before_ms
+                    || bytes > chain.bytes_max(limits);
                 bytes -= encoded_bytes(record);
                 is_excess
             });
@@ -197,7 +199,7 @@ mod tests {
     }
 
     fn excess(state: &State, before_ms: i64, bytes_max: u64) -> Vec<u64> {
-        let limits = TrimAudit { before_ms, bytes_max, replica_id: 1 };
+        let limits = TrimAudit { before_ms, bytes_max, ..TrimAudit::default() };
         state.audit.excess(&limits).collect()
     }
 

@@ -8,3 +8,4 @@ mod new_cluster;
 pub(crate) mod replicas;
 pub(crate) mod reset_time;
 pub(crate) mod rows;
+pub(crate) mod running_time;

@@ -52,6 +52,7 @@ pub use self::change::{Change, NodeChange};
 pub use self::cluster::derp_sources::{DERP_SOURCE_BYTES_MAX, DERP_SOURCES_MAX, SourceRegions};
 pub use self::cluster::replicas::{Relay, Replica};
 pub use self::cluster::reset_time::{ExpiryChange, KeyKind};
+pub use self::cluster::running_time::RunningTime;
 pub use self::credentials::api_keys::ApiKey;
 pub use self::credentials::cli_logins::CLI_LOGIN_LIFETIME;
 pub use self::credentials::creators::Leftover;

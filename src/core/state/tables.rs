@@ -71,6 +71,7 @@ tables! {
 
     // Rows are loaded in tag order, so a table comes after the tables to which it refers.
     0x01 tailnet: Tailnet, in Optional, marks by(mark_tailnet), index index_tailnet, writes Rules;
+    0x08 running_time: v1::RunningTimeRow, in Optional, marks nothing, index index_running_time;
     0x10 users: User, key UserId = |row| row.id, marks key_in(users), writes Rules;
     0x20 replicas: Replica, key ReplicaId = |row| row.id, in Map, marks key_in(replicas),
         index index_replica, check validate_replica, writes Rules, stored_if is_first;

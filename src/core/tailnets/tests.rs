@@ -97,6 +97,13 @@ impl Cluster {
         self.now = Timestamp::from_unix_ms(self.now.unix_ms() + ms);
         self.ok(FIRST, op::tick());
     }
+
+    /// Like [`Self::pass`], but the time counts as running time.
+    fn run_for(&mut self, ms: i64) {
+        let from_ms = self.now.unix_ms();
+        self.pass(ms);
+        self.ok(FIRST, v1::RecordRunningTime { from_ms, elapsed_ms: ms.unsigned_abs() });
+    }
 }
 
 fn create(name: &str, base_domain: &str) -> v1::CreateTailnet {
@@ -255,13 +262,27 @@ fn a_deletion_can_be_undone_for_seven_days() {
 }
 
 #[test]
+fn a_clock_jump_does_not_remove_a_deleted_tailnet() {
+    for days_before in [0, 3] {
+        let mut cluster = Cluster { level: hydrascale_machine::LEVEL_0_2, ..Cluster::new() };
+        cluster.ok(FIRST, v1::DeleteTailnet { id: ACME.0, force: false });
+        cluster.run_for(days_before * DAY_MS);
+        cluster.pass(730 * DAY_MS);
+        cluster.run_for((7 - days_before) * DAY_MS - 1);
+        assert!(!cluster.tailnets.is_single());
+        cluster.run_for(1);
+        assert!(cluster.tailnets.is_single());
+    }
+}
+
+#[test]
 fn no_tailnet_takes_a_name_of_a_deleted_one_until_it_is_released() {
     for force in [true, false] {
         let mut cluster = Cluster { level: hydrascale_machine::LEVEL_0_2, ..Cluster::new() };
         cluster.update(v1::UpdateTailnet { name: Some("emca".to_owned()), ..Default::default() });
         let id = cluster.ok(FIRST, create("other", "other.test"));
         cluster.ok(FIRST, v1::DeleteTailnet { id: ACME.0, force });
-        cluster.pass(400 * DAY_MS);
+        cluster.run_for(400 * DAY_MS);
         for name in ["acme", "EMCA"] {
             let rename =
                 v1::UpdateTailnet { id, name: Some(name.to_owned()), ..Default::default() };

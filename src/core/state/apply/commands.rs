@@ -37,9 +37,10 @@ commands! {
     Tick        => tick,         MIN,             Tailnet, Always, Unlimited,      Admin, Own;
     ResetTime   => reset_time,   MIN,             Cluster, Ready,  Write(Secrets), Admin, Own;
     RecordAudit => record_audit, MIN,             Tailnet, Always, Unlimited,      Admin, Own;
-    TrimAudit   => trim_audit,   MIN,             Tailnet, Always, Unlimited,      Admin, Own;
+    TrimAudit   => trim_audit,   by(trim_level),  Tailnet, Always, Unlimited,      Admin, Own;
     SetAlarm    => set_alarm,    by(alarm_level), Tailnet, Ready,  Unlimited,      Admin, Own;
     ImportRows  => import_rows,  MIN,             Tailnet, Always, Unlimited,      Admin, Own;
+    RecordRunningTime => record_running_time, LEVEL_0_2, Cluster, Ready, Unlimited, Admin, Own;
 
     // Tailnets
     InitTailnet   => init_tailnet,   by(init_level), Cluster, Always, Unlimited,       Admin, Own;
@@ -215,6 +216,10 @@ fn batch_level(batch: &v1::Batch) -> u32 {
 fn audited_level(audited: &v1::Audited) -> u32 {
     let own = if audited.precondition.is_some() { LEVEL_0_2 } else { MIN };
     audited_op(audited).map_or(MIN, required_level).max(own)
+}
+
+const fn trim_level(op: &v1::TrimAudit) -> u32 {
+    if op.before_id == 0 { MIN } else { LEVEL_0_2 }
 }
 
 const fn token_level(op: &v1::CreateOauthToken) -> u32 {

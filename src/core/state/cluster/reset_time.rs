@@ -151,6 +151,7 @@ impl Txn<'_> {
             self.move_keys_back(step);
             self.move_presence_back(step);
             self.forget_observation_after(to)?;
+            self.truncate_running_time(to);
             self.move_grace_back(from.saturating_since(to));
             self.move_access_back(from.saturating_since(to));
             self.move_webhooks_back(to);

@@ -2,8 +2,9 @@
 //! expire. Every command does this before its own change, so that deadlines have the same effect
 //! for any sequence of commands. `Tick` is the command that does only this.
 
-use hydrascale_proto::state::v1::SignInRow;
-use hydrascale_types::NodeId;
+use hydrascale_machine::LEVEL_0_2;
+use hydrascale_proto::state::v1::{RunningTimeRow, SignInRow};
+use hydrascale_types::{NodeId, TailnetId};
 
 use crate::apply::txn::Txn;
 use crate::deadline::Deadline;
@@ -37,10 +38,19 @@ impl Txn<'_> {
                 Deadline::SignIn(id) => self.delete::<SignInRow>(id),
                 Deadline::Grace(id) => self.end_grace(id),
                 Deadline::Access(id) => self.expire_access(id),
-                Deadline::Tailnet(id) => self.remove_tailnet_entry(id),
+                Deadline::Tailnet(id) => self.remove_deleted_tailnet(id),
                 Deadline::Failback(id) => self.end_failback_delay(id),
                 Deadline::Expiry(id) => self.announce_expiry(id),
             }
+        }
+    }
+
+    fn remove_deleted_tailnet(&mut self, id: TailnetId) {
+        if self.ctx.level >= LEVEL_0_2 && self.state.running_time.is_none() {
+            // Only the clock has made this deadline due. The row switches it to running time.
+            self.put(RunningTimeRow::default());
+        } else {
+            self.remove_tailnet_entry(id);
         }
     }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use hydrascale_proto::state::v1::TailnetEntry;
 use hydrascale_types::{TailnetId, Timestamp};
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 
 use crate::State;
 use crate::deadline::Deadline;
@@ -16,7 +16,7 @@ use crate::deadline::Deadline;
 /// Name of the first tailnet in URLs and on the command line.
 pub const FIRST_TAILNET_NAME: &str = "default";
 
-/// Time for which a deleted tailnet can be brought back.
+/// Running time for which a deleted tailnet can be brought back.
 const DELETION_DELAY: Duration = Duration::from_hours(7 * 24);
 
 /// Entries of the additional tailnets, with their indexes.
@@ -27,6 +27,7 @@ pub struct AdditionalTailnets {
     by_name: OrdMap<String, TailnetId>,
     /// The keys come from [`path_of`], so a domain is followed by those inside it.
     by_domain: OrdMap<String, TailnetId>,
+    deleted: OrdSet<TailnetId>,
 }
 
 impl AdditionalTailnets {
@@ -74,7 +75,7 @@ pub fn is_in_domain(name: &str, domain: &str) -> bool {
     path_of(name).starts_with(&path_of(domain))
 }
 
-/// Returns the time at which the rows of a deleted tailnet are removed.
+/// Returns the earliest time at which the rows of a deleted tailnet are removed.
 pub fn removal_time(entry: &TailnetEntry) -> Option<Timestamp> {
     let deleted_at = Timestamp::from_unix_ms(entry.deleted_at_ms?);
     Some(deleted_at.saturating_add(DELETION_DELAY))
@@ -104,7 +105,7 @@ impl State {
         old: Option<&TailnetEntry>,
         new: Option<&TailnetEntry>,
     ) {
-        let AdditionalTailnets { by_name, by_domain, .. } = &mut self.additional_tailnets;
+        let AdditionalTailnets { by_name, by_domain, deleted, .. } = &mut self.additional_tailnets;
         if let Some(old) = old {
             for name in old.former_names.iter().chain([&old.name]) {
                 by_name.remove(name);
@@ -117,6 +118,28 @@ impl State {
             }
             by_domain.insert(path_of(&new.base_domain), *id);
         }
-        self.index.deadlines.set(Deadline::Tailnet(*id), new.and_then(removal_time));
+        if new.is_some_and(|entry| entry.deleted_at_ms.is_some()) {
+            deleted.insert(*id);
+        } else {
+            deleted.remove(id);
+        }
+        self.refresh_removal_deadline(*id);
+    }
+
+    /// Recomputes the deadlines of the deleted tailnets after the running time has changed.
+    pub(crate) fn refresh_removal_deadlines(&mut self) {
+        for id in self.additional_tailnets.deleted.clone() {
+            self.refresh_removal_deadline(id);
+        }
+    }
+
+    /// Once the cluster records its running time, a tailnet has no deadline until it is due.
+    fn refresh_removal_deadline(&mut self, id: TailnetId) {
+        let entry = self.additional_tailnets.get(id).filter(|entry| {
+            let deleted_at = entry.deleted_at_ms.map(Timestamp::from_unix_ms);
+            self.running_time.is_none() || deleted_at <= self.running_time().cutoff(DELETION_DELAY)
+        });
+        let at = entry.and_then(|entry| removal_time(entry));
+        self.index.deadlines.set(Deadline::Tailnet(id), at);
     }
 }

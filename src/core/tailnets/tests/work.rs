@@ -31,7 +31,7 @@ fn tailnets_that_are_removed_together_lose_their_rows_in_separate_entries() {
     for id in [2, 3] {
         cluster.ok(FIRST, v1::DeleteTailnet { id, force: false });
     }
-    cluster.pass(7 * DAY_MS);
+    cluster.run_for(7 * DAY_MS);
     assert!(cluster.tailnets.is_single());
     assert_eq!(cluster.tailnets.due(cluster.now).count(), 2);
     finish(&mut cluster);

@@ -37,7 +37,7 @@ pub(super) fn scenario() -> Tailnet {
     audited(&mut net, Op::SetDeviceApproval(v1::SetDeviceApproval { required: true }));
     audited(&mut net, op::delete_node(1));
     audited(&mut net, Op::DeletePreAuthKey(v1::DeletePreAuthKey { key_id: 1 }));
-    net.ok(Op::TrimAudit(v1::TrimAudit { before_ms: 0, bytes_max: 500, replica_id: 1 }));
+    net.ok(Op::TrimAudit(v1::TrimAudit { bytes_max: 500, replica_id: 1, ..Default::default() }));
     net
 }
 
