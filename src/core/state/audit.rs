@@ -2,6 +2,7 @@
 
 mod apply;
 mod changes;
+mod user_changes;
 
 use std::sync::Arc;
 
@@ -11,6 +12,7 @@ use imbl::{OrdMap, OrdSet};
 use prost::Message;
 
 pub(super) use self::changes::{describe_changes, describe_deletion, describe_identity};
+pub use self::user_changes::is_user_change;
 use crate::State;
 
 /// Maximum size of each text of a record, in bytes: enough for an e-mail address or a reason.
@@ -105,6 +107,8 @@ pub struct AuditLog {
 struct Members {
     ids: OrdSet<u64>,
     encoded_bytes: u64,
+    /// ID of the newest record for which [`is_user_change`] is true.
+    last_user_change: Option<u64>,
 }
 
 impl AuditLog {
@@ -167,11 +171,21 @@ impl State {
         {
             members.ids.remove(id);
             members.encoded_bytes -= encoded_bytes(old);
+            if members.last_user_change == Some(*id) {
+                let records = &self.audit.records;
+                let older = members.ids.iter().copied().take_while(|older| older < id);
+                members.last_user_change = older
+                    .filter(|older| records.get(older).is_some_and(|record| is_user_change(record)))
+                    .last();
+            }
         }
         if let Some(new) = new {
             let members = self.audit.chains.entry(AuditChain::of(new)).or_default();
             members.ids.insert(*id);
             members.encoded_bytes += encoded_bytes(new);
+            if is_user_change(new) {
+                members.last_user_change = members.last_user_change.max(Some(*id));
+            }
         }
     }
 }
