@@ -90,6 +90,8 @@ pub struct ReplicaConfig {
     pub non_voting: bool,
     /// Joins as a spare: a non-voting replica that takes the vote of a dead voter.
     pub spare: bool,
+    /// Records a restore or a recovery as a rehearsal, which is not meant to replace its origin.
+    pub is_drill: bool,
     /// Settings of automatic repairs.
     pub repair: RepairConfig,
     /// Keys that seal the cluster's secrets; empty without a key file.
@@ -132,6 +134,7 @@ impl ReplicaConfig {
             disk_failure: DiskFailure::ExitProcess,
             non_voting: false,
             spare: false,
+            is_drill: false,
             repair: RepairConfig::default(),
             keyring: Keyring::default(),
             levels: FEATURE_LEVELS,

@@ -344,6 +344,7 @@ impl Replica {
         Lineage {
             created_at_ms: records.cluster().map(|cluster| cluster.created_at_ms),
             origins: records.origin().cluster_ids.clone(),
+            forks: records.origin().forks.clone(),
             former_addrs: records.origin().addrs.clone(),
         }
     }

@@ -16,10 +16,10 @@ pub(super) struct NewTailnetArgs {
 /// Options of commands that must not create a cluster beside a running one.
 #[derive(Clone, Copy, Debug, Args)]
 pub(super) struct DrillArgs {
-    /// Create the cluster although another one is running; it serves clients only under another
-    /// server_url
+    /// Create the cluster although another one is running; the new cluster does not replace the
+    /// other one, so give it another server_url
     #[arg(long)]
-    drill: bool,
+    pub(super) drill: bool,
 }
 
 impl DrillArgs {

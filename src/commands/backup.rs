@@ -132,7 +132,8 @@ async fn restore(args: RestoreArgs, context: &mut Context<'_, '_>) -> anyhow::Re
     check_data_owner(&config.cluster.data_dir)?;
     let dir = config.cluster.data_dir.display().to_string();
     let machine = Arc::new(Machine::new());
-    let raft = raft_config(&config.cluster)?;
+    let mut raft = raft_config(&config.cluster)?;
+    raft.is_drill = args.drill.drill;
     let filled = Arc::clone(&machine);
     let runtime = Handle::current();
     let fill = move |input: &mut dyn Read| -> anyhow::Result<Restored> {

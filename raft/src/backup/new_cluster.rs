@@ -62,7 +62,12 @@ pub(super) fn create(
     };
     let mut batch = WriteBatch::new();
     let mut writes = ClusterRecords::for_new_cluster(&rows, &own, &old, position.now_ms);
-    writes.push(records.add_origin(origin, super::member_addrs(&position)));
+    let fork = pb::Fork {
+        state_at_ms: position.now_ms,
+        created_at_ms: own.created_at_ms.max(position.now_ms),
+        is_drill: config.is_drill,
+    };
+    writes.push(records.add_origin(origin, fork, super::member_addrs(&position)));
     // A backup may have a lower feature level than this version supports.
     writes.extend(records.record_level(position.now_ms, config.levels.min));
     batch.write_rows(Table::Cluster, writes);

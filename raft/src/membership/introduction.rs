@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use hydrascale_proto::raft::v1::IntroductionMessage;
+use hydrascale_proto::raft::v1::{Fork, IntroductionMessage};
 
 use super::join::join_client;
 use crate::replication::network::JOIN_BYTES_MAX;
@@ -14,13 +14,15 @@ use crate::trust::tls::{PeerName, uncertified_client};
 pub type Introducer = Box<dyn Fn(&[u8]) -> Option<Vec<u8>> + Send + Sync>;
 
 /// Creation of a cluster.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Lineage {
     /// Time of the creation in milliseconds since the Unix epoch; `None` until it is recorded.
     pub created_at_ms: Option<i64>,
     /// Clusters from whose state this one was restored or recovered.
     pub origins: Vec<String>,
-    /// Peer addresses of their members.
+    /// How the state left each origin. Those that version 0.1.0 recorded are missing at the end.
+    pub forks: Vec<Fork>,
+    /// Peer addresses of the origins' members.
     pub former_addrs: Vec<String>,
 }
 

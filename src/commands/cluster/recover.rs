@@ -39,7 +39,8 @@ pub(super) async fn recover(
 ) -> anyhow::Result<()> {
     let config = context.config()?;
     check_data_owner(&config.cluster.data_dir)?;
-    let raft = raft_config(&config.cluster)?;
+    let mut raft = raft_config(&config.cluster)?;
+    raft.is_drill = args.drill.drill;
     if hydrascale_raft::is_recovery_interrupted(&raft)? {
         context.out.note("completing an interrupted recovery of this data directory");
     } else {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_proto::raft::v1::{ClusterRow, OriginRow, RemovedReplicaRow};
+use hydrascale_proto::raft::v1::{ClusterRow, Fork, OriginRow, RemovedReplicaRow};
 
 use super::{
     CLUSTER_KEY, ClusterRecords, NON_VOTING_PREFIX, ORIGIN_KEY, REMOVED_PREFIX, RENEWAL_PREFIX,
@@ -22,10 +22,17 @@ impl ClusterRecords {
 
     /// Returns the write that adds the cluster of these records, with the addresses of its members,
     /// to the origin.
-    pub(crate) fn add_origin(&self, cluster_id: &str, mut addrs: Vec<String>) -> RowWrite {
+    pub(crate) fn add_origin(
+        &self,
+        cluster_id: &str,
+        fork: Fork,
+        mut addrs: Vec<String>,
+    ) -> RowWrite {
         let mut origin = self.origin.clone();
         origin.cluster_ids.insert(0, cluster_id.to_owned());
         origin.cluster_ids.truncate(ORIGINS_MAX);
+        origin.forks.insert(0, fork);
+        origin.forks.truncate(ORIGINS_MAX);
         origin.addrs.retain(|addr| !addrs.contains(addr));
         addrs.append(&mut origin.addrs);
         addrs.truncate(ORIGINS_MAX);
