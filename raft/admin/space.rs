@@ -17,8 +17,8 @@ impl FreeSpace {
         self.available < self.low_mark() * SCARCE_FACTOR
     }
 
-    /// Returns true if the space is too low for new proposals: this replica should transfer
-    /// leadership.
+    /// Returns true if the space is so low that a replica with more should lead. What is left is
+    /// reserved for essential changes.
     pub fn is_low(self) -> bool {
         self.available < self.low_mark()
     }

@@ -243,6 +243,13 @@ impl Status {
         self.members.iter().filter(move |member| zone.is_some() && member.zone == *zone)
     }
 
+    /// Returns true if the disks of all reachable voters are nearly full.
+    pub fn is_short_of_space(&self) -> bool {
+        let voters = || self.members.iter().filter(|member| member.voter && member.reachable);
+        voters().next().is_some()
+            && voters().all(|voter| voter.disk().is_some_and(FreeSpace::is_low))
+    }
+
     /// Returns true if this replica leads.
     pub fn is_leader(&self) -> bool {
         self.role == Role::Leader
@@ -304,6 +311,26 @@ fn deserialize_hex<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_cluster_is_short_of_space_only_if_no_reachable_voter_has_room() {
+        let voter = |free_mib: u64| MemberStatus {
+            voter: true,
+            reachable: true,
+            disk_free_bytes: Some(free_mib << 20),
+            disk_size_bytes: Some(1000 << 20),
+            ..MemberStatus::default()
+        };
+        let is_short = |members: Vec<MemberStatus>| {
+            Status { members, ..Status::default() }.is_short_of_space()
+        };
+        assert!(is_short(vec![voter(40), voter(40)]));
+        assert!(is_short(vec![voter(40), MemberStatus { reachable: false, ..voter(500) }]));
+        assert!(is_short(vec![voter(40), MemberStatus { voter: false, ..voter(500) }]));
+        assert!(!is_short(vec![voter(40), voter(60)]));
+        assert!(!is_short(vec![MemberStatus { disk_free_bytes: None, ..voter(0) }]));
+        assert!(!is_short(Vec::new()));
+    }
 
     #[test]
     fn the_status_of_an_older_replica_is_decoded_without_its_missing_fields() {

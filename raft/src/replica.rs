@@ -233,6 +233,12 @@ impl Replica {
         self.inner.core.refusal()
     }
 
+    /// Returns [`Status::is_short_of_space`] of the current status. Commands still commit then, so
+    /// the caller should propose only essential ones.
+    pub fn is_short_of_space(&self) -> bool {
+        self.inner.core.disk.is_cluster_short()
+    }
+
     /// Returns the cluster time: the time by which expiries must be judged. A step of one clock does
     /// not move it by more than [`crate::CLOCK_TOLERANCE`], and it is never before the time of an
     /// applied command.

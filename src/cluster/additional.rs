@@ -169,6 +169,10 @@ impl Consensus for TailnetLog {
         self.log.outage()
     }
 
+    fn is_short_of_space(&self) -> bool {
+        self.log.is_short_of_space()
+    }
+
     fn refusal(&self) -> Option<String> {
         self.log.refusal()
     }

@@ -47,6 +47,11 @@ pub trait Consensus: Send + Sync + 'static {
         outage.map(|outage| outage.reason)
     }
 
+    /// Returns true if the disks of all reachable voters are nearly full.
+    fn is_short_of_space(&self) -> bool {
+        false
+    }
+
     /// Returns the cluster time.
     fn now(&self) -> Timestamp;
 

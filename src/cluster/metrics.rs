@@ -19,6 +19,8 @@ pub enum Limit {
     QueueWait,
     /// `COMMAND_BYTES_MAX`
     CommandBytes,
+    /// The disk space that is reserved for essential changes
+    DiskSpace,
     /// `ENTRY_STEPS`: the proposal moved to a later entry
     EntrySteps,
     /// `OPERATION_STEPS_MAX`

@@ -4,6 +4,7 @@
 pub(crate) mod change_rate;
 #[cfg(test)]
 mod concurrent_tests;
+mod disk_space;
 mod entry;
 pub(crate) mod log_share;
 pub(crate) mod transfer;
@@ -92,6 +93,7 @@ pub(super) struct Proposals {
     revocations: mpsc::Sender<QueuedProposal>,
     registrations: mpsc::Sender<QueuedProposal>,
     reports: mpsc::Sender<QueuedProposal>,
+    consensus: Arc<dyn Consensus>,
     share: Arc<LogShare>,
     metrics: ClusterMetrics,
 }
@@ -115,6 +117,7 @@ impl Proposals {
             revocations: spawn(Queue::Revocation),
             registrations: spawn(Queue::Registration),
             reports: spawn(Queue::Report),
+            consensus,
             share: Arc::clone(share),
             metrics,
         }
@@ -130,6 +133,7 @@ impl Proposals {
 
     pub(super) async fn propose(&self, op: Op) -> Result<pb::Done, ProposeError> {
         let bytes = self.check_size(&op)?;
+        self.check_disk_space(&op)?;
         let kind = queue_of(&op);
         let reservation = match self.share.transfer(kind).filter(|_| bytes >= LARGE_BYTES) {
             Some(transfer) => Some(Box::pin(transfer.reserve(bytes, &self.metrics)).await?),

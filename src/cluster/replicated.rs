@@ -51,6 +51,10 @@ impl Consensus for Replica {
         Self::outage(self)
     }
 
+    fn is_short_of_space(&self) -> bool {
+        Self::is_short_of_space(self)
+    }
+
     fn refusal(&self) -> Option<String> {
         Self::refusal(self)
     }

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use super::harness::{TestCluster, add, voters};
-use crate::{ReplicaConfig, Status};
+use super::harness::{TestCluster, TestReplica, add, voters};
+use crate::{FreeSpace, ReplicaConfig, Status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dead_leader_is_replaced_and_catches_up_when_it_is_back() {
@@ -154,18 +154,30 @@ async fn no_call_spins_once_consensus_has_ended() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_whose_disk_is_nearly_full_takes_nothing_and_steps_back() {
+async fn a_leader_whose_disk_is_nearly_full_hands_over_to_a_voter_with_room() {
     let cluster = TestCluster::three().await;
     let leader = cluster.leader().await;
     let id = cluster.replicas[leader].id();
-    let disk = &cluster.replicas[leader].replica().core().disk;
-    disk.note(true);
-    cluster.replicas[leader].add("k", 1).await;
+    fill_disk(&cluster.replicas[leader]);
     cluster.replicas[(leader + 1) % 3]
-        .until("another leader", |now| {
-            // The periodic check of the real disk resets the value every few seconds.
-            disk.note(true);
-            now.leader.is_some_and(|leader| leader != id)
-        })
+        .until("another leader", |now| now.leader.is_some_and(|leader| leader != id))
         .await;
+    cluster.replicas[leader].add("k", 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replicas_stay_ready_and_commit_while_all_disks_are_nearly_full() {
+    let cluster = TestCluster::three().await;
+    cluster.running().for_each(fill_disk);
+    let is_ready = |now: &Status| now.is_short_of_space() && now.fault().is_none();
+    cluster.until_all("ready with little space", is_ready).await;
+    for replica in cluster.running() {
+        assert!(replica.replica().is_short_of_space());
+        replica.add("k", 1).await;
+    }
+}
+
+fn fill_disk(replica: &TestReplica) {
+    let space = FreeSpace { available: 40 << 20, total: 1000 << 20 };
+    *replica.replica().core().disk.forced_space.lock() = Some(space);
 }

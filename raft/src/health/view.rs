@@ -12,7 +12,8 @@ pub(crate) struct Report {
     pub(crate) fault: Option<String>,
     /// True if it cannot store or apply entries.
     pub(crate) is_stuck: bool,
-    /// True if it must not lead: it is about to lose its vote, or its disk is nearly full.
+    /// True if it must not lead: it is about to lose its vote, or its disk is nearly full and
+    /// another voter has room.
     pub(crate) declines: bool,
     /// True if it has given up leadership recently.
     pub(crate) rests: bool,

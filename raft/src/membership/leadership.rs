@@ -72,6 +72,9 @@ impl Core {
 
     async fn hand_over(&self, successor: u64, shortfall: Shortfall) {
         let reason = match shortfall {
+            Shortfall::Fails if self.disk.prevents_leading() => {
+                "its disk is nearly full".to_owned()
+            }
             Shortfall::Fails => self.outage().map(|outage| outage.reason).unwrap_or_default(),
             Shortfall::Slow => "its disk or its links are much slower".to_owned(),
             Shortfall::FewerVoters => "it is connected with fewer voters".to_owned(),

@@ -70,6 +70,7 @@ impl Core {
         self.contact.renew_at(contact);
         self.compare_clocks();
         let status = self.build_status(&metrics, contact);
+        self.disk.set_cluster_short(status.is_short_of_space());
         let before = self.status.send_replace(status.clone());
         self.note_change(&before, &status);
     }

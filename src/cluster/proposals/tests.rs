@@ -18,6 +18,7 @@ struct Gated {
     without_leader: Mutex<Option<Duration>>,
     /// Number of operations that an entry has budget for.
     budget: Mutex<usize>,
+    is_short_of_space: Mutex<bool>,
 }
 
 impl Gated {
@@ -27,6 +28,7 @@ impl Gated {
             seen: Mutex::default(),
             without_leader: Mutex::default(),
             budget: Mutex::new(usize::MAX),
+            is_short_of_space: Mutex::default(),
         })
     }
 
@@ -81,6 +83,10 @@ impl Consensus for Gated {
         Default::default()
     }
 
+    fn is_short_of_space(&self) -> bool {
+        *self.is_short_of_space.lock()
+    }
+
     fn outage(&self) -> Option<Outage> {
         self.without_leader.lock().map(Outage::without_leader)
     }
@@ -119,6 +125,33 @@ async fn a_cluster_whose_gathering_task_panics_is_noticed_and_one_that_has_caugh
     let proposed = cluster.propose(op::tick()).await;
     assert!(proposed.is_err());
     assert!(cluster.ended().await.contains("of the cluster failed"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn nearly_full_disks_refuse_new_data_but_no_revocation_or_sign_in() {
+    let log = Gated::new(100);
+    let cluster = cluster(&log);
+    *log.is_short_of_space.lock() = true;
+    for addition in [op::with_key(1, op::create_user("ann")), op::register(1, "ann"), report(1)] {
+        let error = cluster.propose(addition).await.unwrap_err();
+        assert!(error.is_retryable() && error.to_string().contains("nearly full"), "{error}");
+    }
+    assert_eq!(cluster.metrics().limit_hits(Limit::DiskSpace), 3);
+    for essential in [
+        op::with_key(1, op::delete_node(1)),
+        op::suspend(1, true),
+        op::set_expiry(1, Some(0)),
+        op::set_policy("{}"),
+        op::set_routes(1, &[]),
+        op::set_tags(1, &["tag:quarantine"]),
+        op::api_key(1, None, &[]).into(),
+        op::replica_up(1, 1),
+        op::tick(),
+    ] {
+        cluster.propose(essential).await.unwrap();
+    }
+    *log.is_short_of_space.lock() = false;
+    cluster.propose(op::create_user("ann")).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

@@ -205,10 +205,14 @@ fn round_trip(status: &Status, member: &MemberStatus) -> Option<Finding> {
     Some(Finding::of_replicas(FindingCode::RoundTripHigh, &[*id], problem))
 }
 
-fn disk(_: &Status, member: &MemberStatus) -> Option<Finding> {
+fn disk(status: &Status, member: &MemberStatus) -> Option<Finding> {
     let MemberStatus { id, name, .. } = member;
     let space = member.disk().filter(|space| space.is_scarce())?;
-    let problem = format!("the disk of replica {id} ({name}) is nearly full ({space})");
+    let effect = match status.is_short_of_space() {
+        true => ", and no voter has room: new nodes, users and auth keys are refused",
+        false => "",
+    };
+    let problem = format!("the disk of replica {id} ({name}) is nearly full ({space}){effect}");
     Some(Finding::of_replicas(FindingCode::DiskNearlyFull, &[*id], problem))
 }
 

@@ -1,5 +1,5 @@
-//! Monitors free disk space: long before a write fails, this replica stops accepting proposals and
-//! another one leads.
+//! Monitors free disk space. A replica with little space lets one with more lead, and it stops
+//! before a write can fail.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,18 +18,30 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// Result of the last check of the disk.
 #[derive(Debug, Default)]
 pub(crate) struct Disk {
-    low: AtomicBool,
     space: Mutex<Option<FreeSpace>>,
+    is_cluster_short: AtomicBool,
+    /// Replaces the measured space.
+    #[cfg(test)]
+    pub(crate) forced_space: Mutex<Option<FreeSpace>>,
 }
 
 impl Disk {
-    /// Returns true if there is too little space to accept proposals.
-    pub(crate) fn is_low(&self) -> bool {
-        self.low.load(Ordering::Relaxed)
+    /// Returns true if this disk is nearly full and another voter has room.
+    pub(crate) fn prevents_leading(&self) -> bool {
+        self.space().is_some_and(FreeSpace::is_low) && !self.is_cluster_short()
+    }
+
+    /// Returns true if the disks of all reachable voters are nearly full.
+    pub(crate) fn is_cluster_short(&self) -> bool {
+        self.is_cluster_short.load(Ordering::Relaxed)
     }
 
     /// Returns the space at the last check.
     pub(crate) fn space(&self) -> Option<FreeSpace> {
+        #[cfg(test)]
+        if let Some(space) = *self.forced_space.lock() {
+            return Some(space);
+        }
         *self.space.lock()
     }
 
@@ -40,11 +52,11 @@ impl Disk {
         }
     }
 
-    /// Stores the result of a check and logs it if it changed.
-    pub(crate) fn note(&self, low: bool) {
-        if self.low.swap(low, Ordering::Relaxed) != low {
-            if low {
-                tracing::error!("disk nearly full, proposals rejected");
+    /// Stores whether the cluster is short of space, and logs a change.
+    pub(crate) fn set_cluster_short(&self, is_short: bool) {
+        if self.is_cluster_short.swap(is_short, Ordering::Relaxed) != is_short {
+            if is_short {
+                tracing::error!("disks of all voters nearly full, new data is refused");
             } else {
                 tracing::info!("disk space available again");
             }
@@ -65,6 +77,5 @@ pub(crate) async fn watch_disk(core: Arc<Core>) {
             let reason = format!("the disk is full ({space}); free some space or enlarge it");
             core.fatal.report(Fatal::Storage { reason });
         }
-        core.disk.note(space.is_low());
     }
 }

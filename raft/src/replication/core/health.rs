@@ -119,7 +119,7 @@ impl Core {
             fault: None,
             is_stuck: self.is_halted()
                 || health.disk.waited().max(health.apply.waited()) > patience,
-            declines: self.disk.is_low() || self.records.load().must_not_vote(self.id()),
+            declines: self.disk.prevents_leading() || self.records.load().must_not_vote(self.id()),
             rests: health.rest.lasts(now()),
             preferred_zone: self.leader_preferences.lock().zone.clone(),
             distances: if is_leader_placed { self.probes.distances() } else { BTreeMap::new() },
@@ -173,9 +173,6 @@ impl Core {
         let leader = self.leader();
         let lacks_leader =
             self.lacks_leader().map(|duration| Outage::without_leader(duration).reason);
-        if leader == Some(id) && self.disk.is_low() {
-            return Some(format!("the disk of replica {id} is nearly full: free some space"));
-        }
         let needed = match leader.filter(|leader| *leader != id) {
             Some(leader) => vec![leader],
             None if view.followers(id) < view.quorum() => view.voters.clone(),

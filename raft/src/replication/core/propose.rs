@@ -173,9 +173,6 @@ impl Core {
         if let Err(error) = self.check_level(proposal.level) {
             return Appended::Refused(error.to_string());
         }
-        if self.disk.is_low() {
-            return Appended::NotTaken("the leader's disk is nearly full".to_owned());
-        }
         self.await_first_lease().await;
         let Some(stamp) = self.stamp() else {
             let reason = "the leader has not compared its clock with a majority yet";
