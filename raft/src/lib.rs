@@ -73,6 +73,7 @@ pub use self::fatal::EXIT_IO_ERROR;
 pub use self::fuzz::fuzz;
 pub use self::health::{Outage, Scope};
 pub use self::log::disk::free_space;
+pub use self::log::unfinished_entry::UnfinishedEntry;
 pub use self::membership::bootstrap::{BootstrapError, BootstrapOutcome};
 pub use self::membership::introduction::{Introducer, Lineage, ask_introduction};
 pub use self::membership::repair::{Repair, RepairKind};

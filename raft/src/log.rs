@@ -1,6 +1,7 @@
 //! Storage of a replica: the Raft log, the rows of the state machine, snapshots, and the cluster
 //! records, in one RocksDB.
 
+pub(crate) mod apply_monitor;
 pub(crate) mod codec;
 pub(crate) mod dedup;
 pub(crate) mod digest;
@@ -15,3 +16,4 @@ pub(crate) mod snapshot;
 pub(crate) mod starts;
 pub(crate) mod storage;
 pub(crate) mod type_config;
+pub(crate) mod unfinished_entry;

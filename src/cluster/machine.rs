@@ -1,7 +1,7 @@
 //! Connects [`hydrascale_tailnets`] to the log: decodes commands, collects changes, publishes
 //! states.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::resume_unwind;
 use std::sync::{Arc, Weak, mpsc};
 use std::thread;
@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use hydrascale_proto::state::v1 as pb;
+use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::{ApplyContext, Effects, MachineError, Row, RowWrite, StateMachine};
 use hydrascale_state::State;
 use hydrascale_tailnets::{Changes, DecodedRow, Loader, Tailnets};
@@ -24,6 +25,8 @@ use super::view::{Applied, AppliedChange, CHANGES_KEPT, View};
 const LOAD_CHUNK_ROWS: usize = 512;
 /// Number of such chunks that can wait: limits the memory of rows that are read ahead.
 const LOAD_CHUNKS_QUEUED: usize = 8;
+/// Number of operation names in the description of an entry, which must fit into a status line.
+const DESCRIBED_NAMES_MAX: usize = 6;
 
 /// States of all tailnets, driven by the replicated state machine.
 pub struct Machine {
@@ -197,6 +200,19 @@ impl StateMachine for Machine {
         })
     }
 
+    fn describe(&self, command: &[u8]) -> String {
+        let Ok((id, command)) = decode(command) else {
+            return "invalid command".to_owned();
+        };
+        let mut names = Vec::from_iter(operation_names(&command));
+        if names.len() > DESCRIBED_NAMES_MAX {
+            names.truncate(DESCRIBED_NAMES_MAX);
+            names.push("...");
+        }
+        let list = names.join(", ");
+        if id == TailnetId::FIRST { list } else { format!("{list} in tailnet {}", id.0) }
+    }
+
     fn prepare_new_cluster(&self, lost: Duration) -> Vec<RowWrite> {
         self.tailnets().prepare_new_cluster(lost)
     }
@@ -227,6 +243,17 @@ fn decode(entry: &[u8]) -> Result<(TailnetId, pb::Command), DecodeError> {
     let id = TailnetId(outer.tailnet_id).max(TailnetId::FIRST);
     // Decoding a slice copies its fields. A stored field would otherwise keep the whole entry alive.
     Ok((id, pb::Command::decode(&outer.command[..])?))
+}
+
+/// Returns the names of the operations in a command, without their wrappers.
+fn operation_names(command: &pb::Command) -> BTreeSet<&'static str> {
+    match &command.op {
+        Some(Op::Batch(batch)) => batch.commands.iter().flat_map(operation_names).collect(),
+        Some(Op::Audited(audited)) => {
+            audited.command.as_deref().map(operation_names).unwrap_or_default()
+        }
+        other => BTreeSet::from([other.as_ref().map_or("unknown command", Op::name)]),
+    }
 }
 
 /// Reads and decodes rows on this thread, while another one builds the state and its indexes.
@@ -273,6 +300,18 @@ mod tests {
     use hydrascale_config::telemetry::testing::Exports;
 
     const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
+
+    #[test]
+    fn an_entry_is_described_by_its_operations_and_its_tailnet_without_its_data() {
+        let ops = [op::with_key(1, op::create_user("ann")), op::tick(), op::tick()];
+        let commands = ops.into_iter().map(|op| pb::Command { op: Some(op) }).collect();
+        let batch = pb::Command { op: Some(Op::Batch(pb::Batch { commands })) };
+        let entry = pb::TailnetCommand { tailnet_id: 7, command: batch.encode_to_vec().into() };
+        assert_eq!(
+            Machine::new().describe(&entry.encode_to_vec()),
+            "CreateUser, Tick in tailnet 7"
+        );
+    }
 
     #[test]
     fn applying_a_command_exports_a_span() {

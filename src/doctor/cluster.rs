@@ -1,9 +1,12 @@
 //! The status of the cluster. The replicas compute its warnings, for `cluster status` too: clocks,
 //! round trips, disks, relays, certificates, backups and identity providers.
 
+use std::path::Path;
+
 use hydrascale_api_types::cluster::{ClusterReport, GET_CLUSTER_STATUS};
 use hydrascale_cli::{ApiClient, ClientError};
 use hydrascale_config::ClientConfig;
+use hydrascale_raft::UnfinishedEntry;
 use hydrascale_types::{Finding, FindingCode};
 
 use crate::relays;
@@ -34,7 +37,7 @@ pub(crate) fn check(cluster: &ClusterReport, report: &mut Report) {
         report.error(
             Cluster,
             "most replicas run, but changes do not commit",
-            "fix the disks or links that the other findings name",
+            "fix the cause that the other findings name",
         );
     } else if !status.quorum {
         report.error(
@@ -63,6 +66,17 @@ pub(crate) fn check(cluster: &ClusterReport, report: &mut Report) {
         );
     }
     add_findings(cluster, report);
+}
+
+/// Reports the log entry at which a replica without a status hangs or has crashed.
+pub(crate) fn check_unfinished_entry(data_dir: &Path, report: &mut Report) {
+    if let Some(entry) = UnfinishedEntry::read(data_dir) {
+        report.error(
+            Cluster,
+            format!("this replica has not finished applying {entry}"),
+            entry.remedy(),
+        );
+    }
 }
 
 fn add_findings(cluster: &ClusterReport, report: &mut Report) {
@@ -98,6 +112,17 @@ mod tests {
         let mut report = Report::default();
         add_findings(&status.with_legacy_warnings(), &mut report);
         report
+    }
+
+    #[test]
+    fn the_entry_at_which_a_replica_crashed_is_named_with_the_recovery_command() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join("db")).unwrap();
+        std::fs::write(dir.path().join("db/APPLYING"), r#"{"index":42,"kind":"tick"}"#).unwrap();
+        let mut report = Report::default();
+        check_unfinished_entry(dir.path(), &mut report);
+        let text = report.to_string();
+        assert!(text.contains("entry 42 (tick)") && text.contains("--before-index"), "{text}");
     }
 
     #[test]

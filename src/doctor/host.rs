@@ -184,8 +184,9 @@ impl Host<'_> {
         let config = self.config.clone();
         let now = self.probe.clock.now();
         let check = move |report: &mut Report| {
-            // The status of a running replica has the same warning.
+            // The status of a running replica has the same findings.
             if cluster_id.is_none() {
+                cluster::check_unfinished_entry(&config.cluster.data_dir, report);
                 storage::check_disk("cluster.data_dir", &config.cluster.data_dir, report);
             }
             if let Some(backup) = &config.backup {

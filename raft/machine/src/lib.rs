@@ -89,6 +89,12 @@ pub trait StateMachine: Send + Sync + 'static {
     /// stops.
     fn apply(&self, ctx: &ApplyContext, command: &[u8]) -> Result<Effects, MachineError>;
 
+    /// Returns the kind of a command for messages to operators, without any of its data. Another
+    /// thread calls this while [`Self::apply`] hangs, so it must not use the state.
+    fn describe(&self, _command: &[u8]) -> String {
+        "command".to_owned()
+    }
+
     /// Makes the state up to log index `applied` visible to readers. All its writes are stored.
     fn publish(&self, applied: u64);
 

@@ -140,12 +140,14 @@ async fn everything_before_an_entry_that_panics_is_recovered() {
     let digits: String = rest.chars().take_while(char::is_ascii_digit).collect();
     let index: u64 = digits.parse().unwrap();
     single.kill().await;
+    assert_eq!(crate::UnfinishedEntry::read(&single.config.data_dir).unwrap().index, index);
 
     let applied = examine(&single.config, Some(last_change)).await;
     assert!(matches!(applied, Err(RecoverError::NoSuchEntry { .. })));
     examine(&single.config, Some(index)).await.unwrap();
     let machine: Arc<dyn StateMachine> = Arc::new(Sums::default());
     recover(&single.config, &machine, Some(index), || Ok(())).unwrap();
+    assert_eq!(crate::UnfinishedEntry::read(&single.config.data_dir), None);
     single.start().await;
     single.add("k", 1).await;
     assert_eq!(single.sums.get("k"), 8);

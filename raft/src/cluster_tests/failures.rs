@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::harness::{TestCluster, TestReplica, add, voters};
+use super::harness::{HANG, TestCluster, TestReplica, add, voters};
 use crate::{FreeSpace, ReplicaConfig, Status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -175,6 +175,26 @@ async fn replicas_stay_ready_and_commit_while_all_disks_are_nearly_full() {
         assert!(replica.replica().is_short_of_space());
         replica.add("k", 1).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_status_blames_an_entry_that_hangs_instead_of_the_disk() {
+    let cluster = TestCluster::single().await;
+    let single = &cluster.replicas[0];
+    single.add("k", 1).await;
+    let gate = single.sums.gate.lock().await;
+    let observing = async {
+        let names_entry = |now: &Status| {
+            now.fault().is_some_and(|fault| fault.contains("stuck applying log entry"))
+        };
+        let status = single.until("the stuck entry", names_entry).await;
+        drop(gate);
+        status
+    };
+    let (_, status) = tokio::join!(single.replica().propose(add(HANG, 1)), observing);
+    let fault = status.fault().unwrap();
+    assert!(fault.contains("--before-index") && !fault.contains("disk"), "{fault}");
+    single.until("the end of the fault", |now| now.fault().is_none()).await;
 }
 
 fn fill_disk(replica: &TestReplica) {

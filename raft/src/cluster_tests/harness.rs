@@ -28,6 +28,8 @@ pub(super) struct Sums {
     sums: Mutex<BTreeMap<String, i64>>,
     /// Replicated time of the last command.
     now_ms: AtomicI64,
+    /// Blocks the command of [`HANG`] while it is locked.
+    pub(super) gate: tokio::sync::Mutex<()>,
 }
 
 impl Sums {
@@ -66,6 +68,9 @@ impl StateMachine for Sums {
         let (key, addend) = text.split_once(' ').ok_or_else(|| halted("apply"))?;
         let addend: i64 = addend.parse().map_err(|_| halted("apply"))?;
         assert_ne!(key, POISON, "injected panic");
+        if key == HANG {
+            tokio::task::block_in_place(|| drop(self.gate.blocking_lock()));
+        }
         self.now_ms.store(ctx.now_ms, Ordering::Relaxed);
         let mut sums = self.sums.lock();
         let sum = sums.entry(key.to_owned()).or_default();
@@ -84,6 +89,8 @@ impl StateMachine for Sums {
 
 /// Key whose command sets the replicated time to its addend.
 pub(super) const SET_TIME: &str = "time";
+/// Key whose command waits for [`Sums::gate`].
+pub(super) const HANG: &str = "hang";
 /// Key whose command panics.
 pub(super) const POISON: &str = "poison";
 

@@ -12,6 +12,7 @@ mod tests;
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
@@ -30,6 +31,7 @@ use self::chunk::Chunk;
 use crate::cluster_time::ClusterTime;
 use crate::counters::Counters;
 use crate::fatal::{IoErrorHandler, stopped};
+use crate::log::apply_monitor::ApplyMonitor;
 use crate::log::codec::{Entry, LogId, SnapshotMeta, StoredMembership};
 use crate::log::dedup::{DedupDecision, LEAP_MS, client_id};
 use crate::log::digest::Digests;
@@ -41,6 +43,7 @@ use crate::log::records::ClusterRecords;
 use crate::log::snapshot::{SnapshotBuilder, SnapshotFile, SnapshotStore};
 use crate::log::starts::Starts;
 use crate::log::type_config::{Command, Response, TypeConfig};
+use crate::log::unfinished_entry::UnfinishedEntry;
 use crate::{CLOCK_TOLERANCE, RowWrite, StateMachine, WallClock, blocking};
 
 /// Implementation of openraft's state machine. One task owns it and applies the log through it.
@@ -66,6 +69,8 @@ pub(crate) struct Published {
     pub(crate) time: Arc<ClusterTime>,
     /// Digests of the state after the newest entries.
     pub(crate) digests: Arc<Digests>,
+    /// Tracks the entry that is being applied.
+    pub(crate) apply_monitor: Arc<ApplyMonitor>,
     /// Starts of this directory and of other replicas; they are stored with the applied entries.
     pub(crate) starts: Arc<Starts>,
 }
@@ -78,6 +83,7 @@ impl Published {
             records: Arc::default(),
             time: Arc::new(ClusterTime::new(clock)),
             digests: Arc::default(),
+            apply_monitor: Arc::default(),
             starts: Arc::new(starts),
         }
     }
@@ -114,6 +120,17 @@ impl MachineStore {
         let loaded = published.load(&*engine, &*machine)?;
         published.applied.send_replace(loaded.position.index());
         Ok(Self { engine, machine, snapshots, loaded, levels, published, fatal, counters })
+    }
+
+    /// Starts reporting entries that hang or end the process.
+    ///
+    /// # Errors
+    /// The watchdog thread cannot be started.
+    pub(crate) fn start_monitor(&self, data_dir: &Path) -> io::Result<()> {
+        // Consensus reports an entry that cannot be read.
+        let unapplied =
+            log_behind(&*self.engine, self.loaded.position.applied).map_while(Result::ok);
+        self.published.apply_monitor.start(data_dir, &self.machine, unapplied)
     }
 
     /// Applies the entries of `log` after the current position, committed or not: all of them, or
@@ -176,7 +193,10 @@ impl MachineStore {
                 Response::Empty
             }
             EntryPayload::Normal(Command(proposal)) => {
-                self.apply_proposal(chunk, log_id.index(), proposal)?
+                self.published.apply_monitor.begin(log_id.index(), &proposal);
+                let applied = self.apply_proposal(chunk, log_id.index(), proposal);
+                self.published.apply_monitor.end();
+                applied?
             }
         };
         self.loaded.position.applied = Some(log_id);
@@ -243,7 +263,7 @@ impl MachineStore {
                 let context = ApplyContext { index, now_ms, level: self.loaded.records.level() };
                 let apply = AssertUnwindSafe(|| self.machine.apply(&context, &command));
                 let effects = catch_unwind(apply)
-                    .map_err(|_| ApplyError::Panic { index })?
+                    .map_err(|_| self.record_panic(index, &command))?
                     .map_err(|source| ApplyError::Machine { index, source })?;
                 if let Some(time_ms) = effects.set_time_ms {
                     self.set_time(chunk, index, time_ms);
@@ -263,6 +283,12 @@ impl MachineStore {
                 Err(ApplyError::Unknown { index })
             }
         }
+    }
+
+    fn record_panic(&self, index: u64, command: &[u8]) -> ApplyError {
+        let entry = UnfinishedEntry { index, kind: self.machine.describe(command) };
+        self.published.apply_monitor.record_panic(&entry);
+        ApplyError::Panic { entry }
     }
 
     /// Sets the replicated time, which starts a new epoch.
@@ -377,14 +403,10 @@ pub(crate) enum ApplyError {
         source: MachineError,
     },
     /// The application's state machine panicked, as it will on every replica and at every start.
-    #[error(
-        "applying log entry {index} panicked, which is a bug; if all replicas stop at this entry, \
-         stop them and keep everything before it with `cluster recover --unsafe --before-index \
-         {index}` on one of them"
-    )]
+    #[error("applying log entry {} panicked in {}, which is a bug; {}", .entry.index, .entry.kind, .entry.remedy())]
     Panic {
-        /// Log index of the entry.
-        index: u64,
+        /// Entry that was being applied.
+        entry: UnfinishedEntry,
     },
     /// This version does not know the command type. Skipping the command would make this replica's
     /// state differ from the others'.

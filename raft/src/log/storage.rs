@@ -106,7 +106,11 @@ impl Storage {
         fs::create_dir_all(&config.dir).map_err(unusable)?;
         let database = config.dir.join(DATABASE_DIR);
         check::version(&database, config.levels)?;
-        Self::open_on(open_engine(&database)?, config, machine)
+        let storage = Self::open_on(open_engine(&database)?, config, machine)?;
+        if let Some(store) = &storage.machine {
+            store.start_monitor(&config.dir).map_err(OpenError::Thread)?;
+        }
+        Ok(storage)
     }
 
     /// Opens the storage on a given engine, with snapshots in the configured directory.

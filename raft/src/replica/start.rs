@@ -242,6 +242,7 @@ async fn build_core(
         records: storage.records(),
         time: Arc::clone(&storage.published().time),
         digests: Arc::clone(&storage.published().digests),
+        apply_monitor: Arc::clone(&storage.published().apply_monitor),
         starts: Arc::clone(&storage.published().starts),
         divergence: Divergence::default(),
         snapshots: Some(storage.snapshots()).into(),

@@ -47,6 +47,7 @@ pub(crate) use self::window::{IN_FLIGHT_MAX, Window};
 use crate::cluster_time::ClusterTime;
 use crate::counters::Counters;
 use crate::fatal_slot::FatalSlot;
+use crate::log::apply_monitor::ApplyMonitor;
 use crate::log::digest::Digests;
 use crate::log::machine_store::MachineStore;
 use crate::log::records::ClusterRecords;
@@ -78,6 +79,8 @@ pub(crate) struct Core {
     pub(crate) records: Arc<ArcSwap<ClusterRecords>>,
     pub(crate) time: Arc<ClusterTime>,
     pub(crate) digests: Arc<Digests>,
+    /// Tracks the entry that is being applied.
+    pub(crate) apply_monitor: Arc<ApplyMonitor>,
     pub(crate) divergence: Divergence,
     pub(crate) starts: Arc<Starts>,
     /// Emptied when the replica stops, so that the database can be closed.

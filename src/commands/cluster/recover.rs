@@ -9,6 +9,7 @@ use hydrascale_cluster::Machine;
 use hydrascale_cluster::backup::sealing_key_of;
 use hydrascale_raft::{
     Cause, ContactResult, Loss, LostMember, RecoverError, Recovered, ReplicaConfig, StateMachine,
+    UnfinishedEntry,
 };
 use hydrascale_server::raft_config;
 use hydrascale_types::Timestamp;
@@ -41,6 +42,15 @@ pub(super) async fn recover(
     check_data_owner(&config.cluster.data_dir)?;
     let mut raft = raft_config(&config.cluster)?;
     raft.is_drill = args.drill.drill;
+    if args.before_index.is_none()
+        && let Some(entry) = UnfinishedEntry::read(&raft.data_dir)
+    {
+        context.out.note(&format!(
+            "this replica has not finished applying {entry}, and the recovery applies it again \
+             unless you add `--before-index {}`",
+            entry.index
+        ));
+    }
     if hydrascale_raft::is_recovery_interrupted(&raft)? {
         context.out.note("completing an interrupted recovery of this data directory");
     } else {

@@ -89,7 +89,7 @@ impl Core {
             reports: self.recent_reports(),
         };
         view.reports.insert(self.id(), self.measurements());
-        let fault = self.fault(&view);
+        let fault = self.fault(&view).map(|symptom| self.stuck_entry().unwrap_or(symptom));
         view.reports.entry(self.id()).or_default().fault = fault;
         view
     }
@@ -167,6 +167,13 @@ impl Core {
         }
     }
 
+    /// Describes an entry that hangs in apply. It also makes the checks of disks, links and the
+    /// leader fail, so it replaces their reasons.
+    fn stuck_entry(&self) -> Option<String> {
+        let entry = self.apply_monitor.slow_entry()?;
+        Some(format!("replica {} is stuck applying {entry}: {}", self.id(), entry.remedy()))
+    }
+
     /// Returns the reason why this replica has no leader that takes its writes.
     fn leader_fault(&self, view: &View) -> Option<String> {
         let id = self.id();
@@ -190,8 +197,9 @@ impl Core {
             return lacks_leader;
         }
         match leader {
-            Some(leader) if leader == id => (view.followers(id) < view.quorum())
-                .then(|| "too few voters store entries: check the disks of the others".to_owned()),
+            Some(leader) if leader == id => (view.followers(id) < view.quorum()).then(|| {
+                "too few voters store entries: see why the others are not ready".to_owned()
+            }),
             _ if !self.contact.has_begun() => {
                 Some(format!("replica {id} has not heard a leader since it started"))
             }

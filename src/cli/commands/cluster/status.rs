@@ -37,7 +37,7 @@ pub(super) async fn status(context: &mut Context<'_, '_>) -> anyhow::Result<()> 
     context.out.result(&text, &report)?;
     ensure!(
         report.status.quorum,
-        "replica {} has no quorum: start the replicas that are not reachable",
+        "replica {} has no quorum: start the replicas that are not reachable, and see the warnings",
         name_of(&report, report.status.replica_id)
     );
     Ok(())

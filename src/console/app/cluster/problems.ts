@@ -26,7 +26,7 @@ export function problemsOf(status: ClusterStatus): Problem[] {
   const problems = status.members.flatMap((member) => problemsOfMember(status, member));
   if (!status.quorum) {
     const text =
-      'Too few voters work. Start the stopped replicas, or repair their disks or network. If a majority is lost for good, ' +
+      'Too few voters work. Start the stopped replicas, or fix what their warnings name. If a majority is lost for good, ' +
       'stop a remaining one and run `hydrascale cluster recover --unsafe` there.';
     problems.unshift({ isSevere: true, text });
   } else if (status.members.filter((member) => member.voter).length < 3) {
