@@ -157,7 +157,7 @@ impl Balancer {
     /// Closes all connections to a replica.
     pub async fn close_connections(&self, replica: usize) -> Result<()> {
         let server = ["a", "b", "c"].get(replica).context("no such replica")?;
-        for backend in ["ready", "any"] {
+        for backend in ["ready", "any", "small-packets"] {
             let command = format!("shutdown sessions server {backend}/{server}");
             let error = self.admin(&command).await?;
             ensure!(error.trim().is_empty(), "haproxy: {}", error.trim());

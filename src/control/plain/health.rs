@@ -20,20 +20,26 @@ pub const INTRODUCTION_PATH: &str = "/health/cluster";
 
 const NOT_CAUGHT_UP: &str = "this replica has not caught up since it started or resumed";
 const CONTENT_TYPE: &str = "application/health+json";
+/// Header that makes the first packet of a readiness response as large as Ethernet allows. On a path
+/// that drops such packets, and therefore netmaps, not even the status line arrives. All headers
+/// together must fit into the 4 KiB that nginx accepts by default.
+const PADDING_HEADER: &str = "x-padding";
+const PADDING_BYTES: usize = 1500;
 
 pub(super) async fn health() -> Response {
     pass()
 }
 
 pub(super) async fn ready(State(control): State<Control>) -> Response {
-    match not_ready(&control) {
+    let response = match not_ready(&control) {
         None => pass(),
         Some(reason) => {
             let body = serde_json::json!({ "status": "fail", "output": reason });
             let head = [(header::CONTENT_TYPE, CONTENT_TYPE)];
             (StatusCode::SERVICE_UNAVAILABLE, head, body.to_string()).into_response()
         }
-    }
+    };
+    ([(PADDING_HEADER, "0".repeat(PADDING_BYTES))], response).into_response()
 }
 
 pub(super) async fn introduce(State(control): State<Control>, question: Bytes) -> Response {

@@ -123,6 +123,21 @@ async fn a_replica_that_has_not_caught_up_since_its_start_is_not_ready() {
 }
 
 #[tokio::test]
+async fn no_readiness_response_fits_through_a_path_that_drops_full_size_packets() {
+    let server = TestServer::start().await;
+    for (lag, status) in [(0, "HTTP/1.1 200"), (limits::LAG_READY_MAX + 1, "HTTP/1.1 503")] {
+        server.log.set_behind(lag);
+        let mut connection = server.connect();
+        let request = b"GET /health/ready HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n";
+        connection.write_all(request).await.unwrap();
+        let mut response = String::new();
+        within(connection.read_to_string(&mut response)).await.unwrap();
+        let (head, _) = response.split_once("\r\n\r\n").unwrap();
+        assert!(head.starts_with(status) && (1500..4096).contains(&head.len()), "{head}");
+    }
+}
+
+#[tokio::test]
 async fn a_replica_that_lags_is_not_ready_and_says_by_how_much() {
     let server = TestServer::start().await;
     server.log.set_behind(limits::LAG_READY_MAX);
