@@ -55,6 +55,12 @@ impl Cluster {
         additional.map(|additional| additional.machine.tailnets()).unwrap_or_default()
     }
 
+    /// Returns the log index of the last change in any tailnet that a backup should contain; 0 in
+    /// the handle of an additional tailnet.
+    pub fn index_to_back_up(&self) -> u64 {
+        self.inner.additional.as_ref().map_or(0, |additional| additional.machine.index_to_back_up())
+    }
+
     /// Returns a new handle of an additional tailnet; `None` if there is none with this ID, or if
     /// this is not the first tailnet's handle. Each handle has queues and limits of its own.
     pub fn open(&self, id: TailnetId) -> Option<Self> {

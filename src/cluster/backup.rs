@@ -3,6 +3,7 @@
 //! [`hydrascale_raft`] defines the format; this module interprets the rows.
 
 mod file;
+pub(crate) mod trigger;
 
 use std::io::{self, Read};
 

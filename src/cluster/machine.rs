@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::resume_unwind;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak, mpsc};
 use std::thread;
 use std::time::Duration;
@@ -18,6 +19,7 @@ use parking_lot::Mutex;
 use prost::{DecodeError, Message};
 use tokio::sync::{broadcast, watch};
 
+use super::backup::trigger::needs_backup;
 use super::proposals::transfer::TransferMeter;
 use super::view::{Applied, AppliedChange, CHANGES_KEPT, View};
 
@@ -39,6 +41,7 @@ pub struct Machine {
     additional_changes: broadcast::Sender<Arc<Applied>>,
     /// Index of the published states; entries that change nothing advance it, too.
     applied: watch::Sender<u64>,
+    index_to_back_up: AtomicU64,
     pub(super) transfers: Mutex<Option<TransferMeter>>,
 }
 
@@ -66,6 +69,7 @@ impl Machine {
             additional: Mutex::default(),
             additional_changes: broadcast::channel(CHANGES_KEPT).0,
             applied,
+            index_to_back_up: AtomicU64::new(0),
             transfers: Mutex::default(),
         }
     }
@@ -83,6 +87,10 @@ impl Machine {
     /// Returns the log index of the newest published states.
     pub fn applied_index(&self) -> u64 {
         self.first.applied_index()
+    }
+
+    pub(super) fn index_to_back_up(&self) -> u64 {
+        self.index_to_back_up.load(Ordering::Relaxed)
     }
 
     /// Returns the view of an additional tailnet; `None` if it does not exist.
@@ -166,6 +174,8 @@ impl StateMachine for Machine {
     ) -> Result<(), MachineError> {
         let tailnets = load(rows)?;
         *self.working.lock() = WorkingState { tailnets, changes: Changes::default(), reset: true };
+        // The rows do not tell which commands wrote them.
+        self.index_to_back_up.store(applied, Ordering::Relaxed);
         self.publish(applied);
         Ok(())
     }
@@ -193,6 +203,9 @@ impl StateMachine for Machine {
             .measure(id, &command, bytes, || working.tailnets.apply(&ctx, id, &command))
             .map_err(|error| halt("this version cannot apply the command", error))?;
         working.changes.merge(applied.changes);
+        if !applied.writes.is_empty() && needs_backup(&command) {
+            self.index_to_back_up.store(ctx.index, Ordering::Relaxed);
+        }
         Ok(Effects {
             writes: applied.writes,
             outcome: hydrascale_state::encode_outcome(applied.outcome),
