@@ -240,13 +240,18 @@ log:
 #   # Headscale version that `-o json` imitates: 0.29 (default if called as `headscale`) or 0.30.
 #   output_form: 0.30
 
-# Automatic backups by this replica, at its start and then at this interval. `keep` is the number of
-# backups to retain. The packages create this directory; put it on another disk than the data
-# directory, and copy the files to another site. Remove the block to turn backups off.
+# Automatic backups (BACKUPS.md): within five minutes of a change, and otherwise at this interval.
+# Hourly, daily and weekly generations are kept, and at least `keep` backups. The packages create
+# this directory; put it on another disk than the data. Remove the block to turn backups off.
 backup:
   directory: /var/backups/hydrascale
   interval: 24h
   keep: 7
+  # S3-compatible bucket for encrypted backups, which survive the loss of all hosts. The endpoint and
+  # the credentials come from the AWS_* environment variables.
+  # url: s3://example-backups/production
+  # File from `hydrascale generate recovery-secret`, the same on all replicas. Keep a copy elsewhere.
+  # recovery_secret_file: /etc/hydrascale/recovery.key
 
 # Single sign-on (LOGINS.md); the same on all replicas. Redirect URL: SERVER_URL/oidc/callback.
 # oidc:

@@ -156,7 +156,7 @@ impl<'a> Output<'a> {
 
     /// Prints a list from a response: `table` in text format, else `items`. headscale up to 0.29
     /// prints an empty one as null in JSON, which its scripts compare with.
-    pub(super) fn list(&mut self, table: &Table, items: &[impl Serialize]) -> anyhow::Result<()> {
+    pub fn list(&mut self, table: &Table, items: &[impl Serialize]) -> anyhow::Result<()> {
         match self.format {
             Format::Human => {
                 let text = table.render(self.is_terminal);

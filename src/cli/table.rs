@@ -8,7 +8,7 @@ use hydrascale_net::terminal::escape;
 pub(super) const COLORS: &[&str] = &["\x1b[38;5;9m", "\x1b[38;5;10m", "\x1b[38;5;14m", "\x1b[39m"];
 
 /// A table.
-pub(super) struct Table {
+pub struct Table {
     header: Vec<&'static str>,
     rows: Vec<Vec<Cell>>,
     /// Maximum width, and the headers of the columns that are wrapped to keep it.
@@ -16,7 +16,7 @@ pub(super) struct Table {
 }
 
 /// Cell, coloured if colours are enabled.
-pub(super) struct Cell {
+pub struct Cell {
     text: String,
     color: Option<Color>,
 }
@@ -58,7 +58,8 @@ pub(super) const fn on_or_off(is_on: bool) -> &'static str {
 }
 
 impl Table {
-    pub(super) fn new(header: &[&'static str]) -> Self {
+    /// Creates a table without rows.
+    pub fn new(header: &[&'static str]) -> Self {
         Self { header: header.to_vec(), rows: Vec::new(), limit: None }
     }
 
@@ -67,7 +68,8 @@ impl Table {
         self.limit = Some((width, wrapped));
     }
 
-    pub(super) fn row(&mut self, cells: impl IntoIterator<Item = Cell>) {
+    /// Appends a row.
+    pub fn row(&mut self, cells: impl IntoIterator<Item = Cell>) {
         self.rows.push(cells.into_iter().collect());
     }
 

@@ -1,7 +1,9 @@
 //! The `backup` commands, which write the tailnet to a file and create a cluster from one.
 
-use std::fs::File;
-use std::io::{self, BufReader, Read};
+mod list;
+mod source;
+
+use std::io::{BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -9,13 +11,14 @@ use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use hydrascale_api_types::cluster::GET_BACKUP;
 use hydrascale_api_types::{Call, NoBody};
-use hydrascale_cli::{ClientError, Context, Count, Progress, Value};
+use hydrascale_cli::{ClientError, Context, Count, Value};
 use hydrascale_cluster::Machine;
 use hydrascale_cluster::backup::{AtomicFile, Contents, check, header, sealing_key};
 use hydrascale_raft::{Replica, Restored};
 use hydrascale_server::raft_config;
 use tokio::runtime::Handle;
 
+pub(crate) use self::source::Source;
 use super::args::DrillArgs;
 use super::data_owner::check_data_owner;
 use super::sealing::check_sealing_key;
@@ -24,9 +27,15 @@ use super::sealing::check_sealing_key;
 pub(super) enum BackupCommand {
     /// Create a backup of the whole tailnet from a running cluster
     Create(CreateArgs),
+    /// List and verify the scheduled backups in a directory or bucket
+    List {
+        /// Directory or s3://BUCKET/PREFIX [default: backup.directory and backup.url]
+        location: Option<PathBuf>,
+    },
     /// Verify every byte of a backup and show a summary of its contents
     Verify {
-        /// Backup file, or - for standard input
+        /// Backup file or s3:// URL, or - for standard input; a directory or prefix selects its newest
+        /// good backup
         file: PathBuf,
     },
     /// Create a new cluster from a backup, with this host as its first replica
@@ -44,7 +53,8 @@ pub(super) struct CreateArgs {
 
 #[derive(Debug, Args)]
 pub(super) struct RestoreArgs {
-    /// Backup file, or - for standard input
+    /// Backup file or s3:// URL, or - for standard input; a directory or prefix selects its newest
+    /// good backup
     file: PathBuf,
     /// Data directory of the new replica, which must be empty [default: cluster.data_dir]
     #[arg(long, value_name = "DIR")]
@@ -59,11 +69,13 @@ pub(super) async fn run(
 ) -> anyhow::Result<()> {
     match command {
         BackupCommand::Create(args) => create(args, context).await,
+        BackupCommand::List { location } => list::list(location.as_deref(), context).await,
         BackupCommand::Verify { file } => {
+            let source = Source::open(&file, context).await?;
             let progress = context.out.progress();
-            let checked = read(&file, "checking", progress, |input| check(input)).await?;
-            let contents = checked.with_context(|| shown(&file))?;
-            print_result(context, &shown(&file), &contents)
+            let checked = source.read("checking", progress, |input| check(input)).await?;
+            let contents = checked.with_context(|| source.name())?;
+            print_result(context, &source.name(), &contents)
         }
         BackupCommand::Restore(args) => restore(args, context).await,
     }
@@ -98,7 +110,7 @@ async fn create(args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::Resu
     let checking = progress.run_blocking("checking", move |count| check(count.of(input)));
     let contents = checking.await?.context("the received backup is incomplete or damaged")?;
     file.finish().with_context(unwritable)?;
-    print_result(context, &shown(&args.file), &contents)
+    print_result(context, &args.file.display().to_string(), &contents)
 }
 
 /// Writes the backup to standard output, which cannot be read back for verification.
@@ -130,6 +142,7 @@ async fn restore(args: RestoreArgs, context: &mut Context<'_, '_>) -> anyhow::Re
         config.cluster.data_dir = dir;
     }
     check_data_owner(&config.cluster.data_dir)?;
+    let source = Source::open(&args.file, context).await?;
     let dir = config.cluster.data_dir.display().to_string();
     let machine = Arc::new(Machine::new());
     let mut raft = raft_config(&config.cluster)?;
@@ -147,9 +160,10 @@ async fn restore(args: RestoreArgs, context: &mut Context<'_, '_>) -> anyhow::Re
         }
         Ok(hydrascale_raft::restore(&raft, input, &*filled)?)
     };
-    let restored = read(&args.file, "restoring", context.out.progress(), fill)
+    let restored = source
+        .read("restoring", context.out.progress(), fill)
         .await?
-        .with_context(|| shown(&args.file))?;
+        .with_context(|| source.name())?;
     let contents = Contents::new(restored.backup, &machine.tailnets());
     let sentence = format!(
         "Created cluster {} as replica {} in {dir}, with {}: start it with `serve`, then join \
@@ -171,39 +185,8 @@ async fn restore(args: RestoreArgs, context: &mut Context<'_, '_>) -> anyhow::Re
     context.out.result(&sentence, &value)
 }
 
-/// Reads the file, or standard input, on a separate thread.
-async fn read<T: Send + 'static>(
-    path: &Path,
-    name: &str,
-    progress: Progress<'_>,
-    read: impl FnOnce(&mut dyn Read) -> T + Send + 'static,
-) -> anyhow::Result<T> {
-    let path = path.to_owned();
-    let reading =
-        progress.run_blocking(name, move |count| open(&path, |input| read(&mut count.of(input))));
-    reading.await?
-}
-
-fn open<T>(path: &Path, read: impl FnOnce(&mut dyn Read) -> T) -> anyhow::Result<T> {
-    if is_standard(path) {
-        return Ok(read(&mut io::stdin().lock()));
-    }
-    let file = File::open(path).with_context(|| format!("{} cannot be read", path.display()))?;
-    if file.metadata()?.is_dir() {
-        bail!("{} is a directory; give the path of a backup file", path.display());
-    }
-    Ok(read(&mut BufReader::new(file)))
-}
-
 fn is_standard(path: &Path) -> bool {
     path == Path::new("-")
-}
-
-fn shown(path: &Path) -> String {
-    match is_standard(path) {
-        true => "standard input".to_owned(),
-        false => path.display().to_string(),
-    }
 }
 
 fn print_result(

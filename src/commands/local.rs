@@ -1,9 +1,13 @@
 //! The command `generate`.
 
-use std::path::PathBuf;
+use std::fs::OpenOptions;
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use clap::Subcommand;
+use hydrascale_backups::RecoverySecret;
 use hydrascale_cli::{Output, Value};
 use hydrascale_raft::SealingKeys;
 use hydrascale_types::MachinePrivateKey;
@@ -18,6 +22,12 @@ pub(super) enum GenerateCommand {
     SealingKey {
         /// Insert the key at the top of this file, readable by its owner only, instead of printing
         /// it
+        #[arg(short, long, value_name = "FILE")]
+        file: Option<PathBuf>,
+    },
+    /// Generate the secret that encrypts and authenticates backups in a bucket
+    RecoverySecret {
+        /// Write the secret to this new file instead of printing it
         #[arg(short, long, value_name = "FILE")]
         file: Option<PathBuf>,
     },
@@ -46,6 +56,18 @@ pub(super) fn generate(
             out.result(&key, &Value::object(&[("private_key", &key)]))
                 .context("cannot print the key")
         }
+        GenerateCommand::RecoverySecret { file: None } => {
+            let secret = RecoverySecret::generate();
+            out.result(&secret, &Value::object(&[("recovery_secret", secret.as_str())]))
+        }
+        GenerateCommand::RecoverySecret { file: Some(path) } => {
+            let file = path.display().to_string();
+            create_secret_file(&path).with_context(|| format!("cannot create {file}"))?;
+            let sentence = format!(
+                "Created {file}: copy it to every replica, and keep a copy outside the cluster"
+            );
+            out.result(&sentence, &Value::object(&[("file", &file)]))
+        }
         GenerateCommand::SealingKey { file: None } => {
             let (_, line) = SealingKeys::new_line();
             let key = line.trim_end();
@@ -60,4 +82,11 @@ pub(super) fn generate(
             out.result(&sentence, &Value::object(&members))
         }
     }
+}
+
+/// Refuses an existing file, whose secret may be the only way to read earlier backups.
+fn create_secret_file(path: &Path) -> io::Result<()> {
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+    writeln!(file, "{}", RecoverySecret::generate().as_str())?;
+    file.sync_all()
 }

@@ -50,7 +50,7 @@ use self::reader::Reader;
 pub use self::retention::Retention;
 pub use self::sections::acme::AcmeConfig;
 pub use self::sections::audit::{AuditConfig, AuditRetention, SyslogAddress};
-pub use self::sections::backup::BackupConfig;
+pub use self::sections::backup::{BackupConfig, BucketConfig};
 pub use self::sections::bootstrap::BootstrapConfig;
 pub use self::sections::client::{ApiSecret, ClientConfig, OutputForm};
 pub use self::sections::cluster::{ClusterConfig, SERVE_WITHOUT_QUORUM};

@@ -77,7 +77,7 @@ fn no_packaged_configuration_sends_dns_queries_to_another_resolver() {
 
 #[test]
 fn the_packaged_configuration_has_scheduled_backups_that_the_service_may_write() {
-    let directory = check(EXAMPLE).unwrap().backup.unwrap().directory;
+    let directory = check(EXAMPLE).unwrap().backup.unwrap().directory.unwrap();
     let unit = include_str!("../../deploy/hydrascale.service");
     assert!(unit.contains(&format!("\nReadWritePaths=-{}\n", directory.display())));
 }
@@ -391,13 +391,25 @@ fn backups_need_a_directory_and_have_defaults_for_the_rest() {
     assert_eq!(check(MINIMAL).unwrap().backup, None);
     let with = |block: &str| format!("{MINIMAL}backup: {block}\n");
     let backup = check(&with("{directory: backups}")).unwrap().backup.unwrap();
-    assert_eq!(backup.directory, Path::new("/etc/hydrascale/backups"));
+    assert_eq!(backup.directory.unwrap(), Path::new("/etc/hydrascale/backups"));
     assert_eq!((backup.interval, backup.keep), (Duration::from_secs(86_400), 7));
     let text = errors(&with("{interval: 6h}"));
     assert!(text.contains("backup.directory: must be set"), "{text}");
     let text = errors(&with("{directory: b, interval: 1s, keep: 0}"));
     assert!(text.contains("must be a minute or more"), "{text}");
     assert!(text.contains("must be a whole number from 1"), "{text}");
+}
+
+#[test]
+fn a_bucket_needs_an_s3_url_and_a_recovery_secret() {
+    let with = |block: &str| format!("{MINIMAL}backup: {block}\n");
+    let config = check(&with("{url: 's3://b/p', recovery_secret_file: key}")).unwrap();
+    let bucket = config.backup.unwrap().bucket.unwrap();
+    assert_eq!(bucket.secret_file, Path::new("/etc/hydrascale/key"));
+    let text = errors(&with("{url: 's3://b'}"));
+    assert!(text.contains("must be set with backup.url"), "{text}");
+    let text = errors(&with("{url: 'https://s3.example.com/b', recovery_secret_file: key}"));
+    assert!(text.contains("must be s3://BUCKET/PREFIX"), "{text}");
 }
 
 #[test]

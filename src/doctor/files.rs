@@ -47,8 +47,8 @@ pub(crate) fn check(config: &Config, user: &User, root: Option<&Path>, report: &
     if check_dir(user, "cluster.data_dir", data, report) {
         check_data_files(user, data, report);
     }
-    if let Some(backup) = &config.backup {
-        check_dir(user, "backup.directory", &backup.directory, report);
+    if let Some(dir) = config.backup.as_ref().and_then(|backup| backup.directory.as_ref()) {
+        check_dir(user, "backup.directory", dir, report);
     }
     if let Some(dir) = config.listeners.unix_socket.parent() {
         check_path(user, "unix_socket", dir, WRITE | ENTER, report);
@@ -75,6 +75,8 @@ fn named_files(config: &Config) -> Vec<(String, PathBuf)> {
         cluster.bootstrap.as_ref().map(|bootstrap| &*bootstrap.secret_file),
     );
     add("cluster.rejoin_secret_file", cluster.rejoin_secret_file.as_deref());
+    let bucket = config.backup.as_ref().and_then(|backup| backup.bucket.as_ref());
+    add("backup.recovery_secret_file", bucket.map(|bucket| &*bucket.secret_file));
     add("dns.certificates.rfc2136.key_file", tsig_file(config).as_deref());
     if let RelayCertificate::Files { cert_path, key_path } = &config.derp.certificate {
         add("cluster.derp.cert_file", Some(cert_path));

@@ -189,8 +189,8 @@ impl Host<'_> {
                 cluster::check_unfinished_entry(&config.cluster.data_dir, report);
                 storage::check_disk("cluster.data_dir", &config.cluster.data_dir, report);
             }
-            if let Some(backup) = &config.backup {
-                storage::check_disk("backup.directory", &backup.directory, report);
+            if let Some(dir) = config.backup.as_ref().and_then(|backup| backup.directory.as_ref()) {
+                storage::check_disk("backup.directory", dir, report);
             }
             storage::check_backups(config.backup.as_ref(), cluster_id.as_deref(), now, report);
         };

@@ -5,6 +5,7 @@ use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
+use hydrascale_backups::Name;
 use hydrascale_cluster::backup;
 use hydrascale_config::BackupConfig;
 use hydrascale_raft::free_space;
@@ -43,13 +44,15 @@ pub(crate) fn check_backups(
         return report.warn(
             Check::Backups,
             "this replica writes no backups, and replication does not undo a wrong deletion",
-            "set backup.directory; if backups are made elsewhere, use `--skip backups`",
+            "set backup.directory or backup.url; if backups are made elsewhere, use `--skip backups`",
         );
     };
-    let dir = config.directory.display();
+    // The replica verifies its bucket, and reports problems in its status.
+    let Some(directory) = &config.directory else { return };
+    let dir = directory.display();
     let remedy = "see the warnings of `cluster status` and the log; `backup create FILE` writes \
                   one now";
-    let (written, path) = match newest(&config.directory, cluster_id.unwrap_or_default(), now) {
+    let (written, path) = match newest(directory, cluster_id.unwrap_or_default(), now) {
         Ok(Some(newest)) => newest,
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
             return report.skip(&[Check::Backups], format!("{dir}: {error}"));
@@ -71,7 +74,7 @@ pub(crate) fn check_backups(
         Ok(Err(error)) => report.error(
             Check::Backups,
             format!("the newest backup, {name}, cannot be restored: {}", chain(&error)),
-            "delete it, so that the replica writes another one, and check the disk",
+            "check the disk, and write another one with `backup create FILE`",
         ),
         Err(error) => report.skip(&[Check::Backups], format!("{name}: {error}")),
     }
@@ -90,7 +93,9 @@ fn newest(
         let name = entry.file_name().to_string_lossy().into_owned();
         if name.ends_with(".backup") && name.contains(cluster_id) {
             let since = entry.metadata()?.modified()?.duration_since(UNIX_EPOCH);
-            let written = Timestamp::default().saturating_add(since.unwrap_or_default());
+            let modified = Timestamp::default().saturating_add(since.unwrap_or_default());
+            // The clock of a file server may be wrong.
+            let written = Name::parse(&name).map_or(modified, |parsed| parsed.taken_at);
             let is_past = written <= now.saturating_add(BACKUP_DELAY_MAX);
             newest = newest.max(is_past.then(|| (written, entry.path())));
         }

@@ -17,6 +17,7 @@ use hydrascale_acme::AcmeMetrics;
 use hydrascale_acme::dns_challenge::DnsMetrics;
 use hydrascale_api::grpc::GrpcMetrics;
 use hydrascale_api::{ApiLimits, cluster_report};
+use hydrascale_backups::BackupMetrics;
 use hydrascale_budget::Budget;
 use hydrascale_cluster::Cluster;
 use hydrascale_control::ControlMetrics;
@@ -36,7 +37,6 @@ use tokio::task::spawn_blocking;
 
 use self::collector::{Scrape, on_scrape};
 use self::http::HttpMetrics;
-use super::backups::BackupMetrics;
 use crate::relay::derp_sources::DerpSourceMetrics;
 
 /// Parts of a replica that provide metrics.

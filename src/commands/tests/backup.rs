@@ -167,6 +167,34 @@ async fn a_backup_is_counted_and_a_damaged_one_is_refused() {
 }
 
 #[tokio::test]
+async fn a_directory_selects_its_newest_good_backup_unless_it_has_several_clusters() {
+    let dir = TempDir::new().unwrap();
+    let location = dir.path().display().to_string();
+    let store = |bytes: &[u8], running: u32| {
+        let cluster = check(bytes).unwrap().cluster_id;
+        let name = format!("hydrascale-a-id1-{cluster}-20270101T000000Z-run{running}.backup");
+        fs::write(dir.path().join(&name), bytes).unwrap();
+        dir.path().join(name)
+    };
+    let bytes: &[u8] = include_bytes!("testdata/releases/0.1.0/backup");
+    store(bytes, 9);
+    store(bytes, 10);
+    fs::write(store(bytes, 11), "half").unwrap();
+    let (code, out, err) = call_apart(dir.path(), &["backup", "verify", &location]);
+    assert!(code == 0 && out.contains("run10.backup: valid backup"), "{out}{err}");
+    assert!(err.contains("run11.backup") && err.contains("may not be the newest"), "{err}");
+    let (_, table, _) = call_apart(dir.path(), &["backup", "list", &location]);
+    let statuses = table.lines().filter_map(|line| line.split('|').nth(2)).map(str::trim);
+    assert_eq!(Vec::from_iter(statuses), ["Status", "damaged", "ok", "ok"]);
+
+    let (of_other_cluster, _) = backup(&dir).await;
+    store(&of_other_cluster, 12);
+    let (code, _, err) = call_apart(dir.path(), &["backup", "restore", &location]);
+    assert!(code == 1 && err.contains("has backups of 2 clusters"), "{err}");
+    assert!(!dir.path().join("new").exists());
+}
+
+#[tokio::test]
 async fn a_restored_directory_has_the_state_with_its_keys_and_is_restored_once() {
     let dir = TempDir::new().unwrap();
     let (bytes, machine) = backup(&dir).await;

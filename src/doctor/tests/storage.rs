@@ -24,7 +24,12 @@ fn check(files: &[(&str, &[u8], u32)], cluster_id: Option<&str>) -> Report {
         let file = File::open(path).unwrap();
         file.set_modified(UNIX_EPOCH + HOUR * *hour).unwrap();
     }
-    let config = BackupConfig { directory: dir.path().to_owned(), interval: HOUR * 24, keep: 7 };
+    let config = BackupConfig {
+        directory: Some(dir.path().to_owned()),
+        bucket: None,
+        interval: HOUR * 24,
+        keep: 7,
+    };
     let now = Timestamp::default().saturating_add(HOUR * 100);
     let mut report = Report::default();
     check_backups(Some(&config), cluster_id, now, &mut report);

@@ -205,10 +205,10 @@ pub async fn check_providers(config: &Config) -> Result<(), BootError> {
 
 /// Returns warnings about directories that are deleted with their container or host.
 fn storage_warnings(config: &Config) -> Vec<Notice> {
-    let backups = config.backup.as_ref().map(|backup| ("backup directory", &backup.directory));
+    let backups = config.backup.as_ref().and_then(|backup| backup.directory.as_ref());
     [("data directory", &config.cluster.data_dir)]
         .into_iter()
-        .chain(backups)
+        .chain(backups.map(|dir| ("backup directory", dir)))
         .filter_map(|(name, dir)| Storage::of(dir).warning(name, dir))
         .map(Notice)
         .collect()

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hydrascale_backups::BackupMetrics;
 use hydrascale_cluster::{AnnouncementRefused, Cluster, Machine};
 use hydrascale_config::Config;
 use hydrascale_config::telemetry::set_log_level;
@@ -14,7 +15,7 @@ use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 
 use crate::acme::Acme;
-use crate::backups::{self, BackupMetrics};
+use crate::backups;
 use crate::client_services::{ClientServices, Frontend};
 use crate::cluster_tasks::spawn_cluster_tasks;
 use crate::error::ServeError;

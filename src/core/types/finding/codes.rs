@@ -131,9 +131,10 @@ codes! {
     /// Some secrets are not sealed under the first configured key.
     SealingOutdated = "sealing_outdated", Warning, "run `cluster rotate-sealing-key`";
     /// A scheduled backup has failed.
-    BackupFailed = "backup_failed", Warning, "check the backup directory";
-    /// A damaged backup was found and replaced within the last day.
-    BackupDamaged = "backup_damaged", Warning, "check the disk";
+    BackupFailed = "backup_failed", Warning, "check the backup directory or bucket";
+    /// A damaged or forged backup was found within the last day.
+    BackupDamaged = "backup_damaged", Warning,
+        "check the storage and the recovery secret; `backup list` shows the usable backups";
 
     // Configuration
     /// A key that must be equal on all replicas has different values.

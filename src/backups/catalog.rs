@@ -1,0 +1,150 @@
+//! The backups that a replica manages in one location, and which of them are good.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use hydrascale_cluster::backup::Contents;
+use hydrascale_raft::BackupError;
+use hydrascale_runtime::chain;
+use tokio::time::Instant;
+
+use crate::generations::expired;
+use crate::location::Listing;
+use crate::name::Owner;
+use crate::{Error, Location, Name};
+
+/// Limits of the pause between two verifications of a backup, and its ratio to their duration.
+const PAUSE_MIN: Duration = Duration::from_secs(60);
+const PAUSE_MAX: Duration = Duration::from_hours(6);
+const PAUSE_RATIO: u32 = 10_000;
+/// Time for which a damaged backup is reported.
+const DAMAGE_REPORTED: Duration = Duration::from_hours(24);
+
+pub(crate) struct Catalog {
+    pub(crate) location: Location,
+    pub(crate) owner: Owner,
+    verify_interval: Option<Duration>,
+    listing: Listing,
+    good: BTreeMap<Name, Verified>,
+    damaged: BTreeMap<Name, Damage>,
+}
+
+struct Verified {
+    contents: Contents,
+    at: Instant,
+    pause: Duration,
+}
+
+struct Damage {
+    problem: String,
+    found_at: Instant,
+}
+
+impl Catalog {
+    pub(crate) const fn new(
+        location: Location,
+        owner: Owner,
+        verify_interval: Option<Duration>,
+    ) -> Self {
+        Self {
+            location,
+            owner,
+            verify_interval,
+            listing: Listing::new(),
+            good: BTreeMap::new(),
+            damaged: BTreeMap::new(),
+        }
+    }
+
+    /// Lists the location, and returns the newest good backup.
+    pub(crate) async fn newest(&mut self) -> Result<Option<(Name, Contents)>, Error> {
+        for name in self.refresh().await? {
+            if let Some(contents) = self.verify(&name, Duration::ZERO).await? {
+                return Ok(Some((name, contents)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Stores a backup and reads it back. Deletes it again if it is damaged.
+    pub(crate) async fn add(&self, name: Name, bytes: Vec<u8>) -> Result<(Name, Contents), Error> {
+        let stored = self.location.write(self.owner.clone(), name, bytes).await?;
+        let result = self.location.read(&stored.to_string()).await;
+        if result.as_ref().is_err_and(Error::is_damage) {
+            self.location.delete(&stored).await?;
+        }
+        Ok((stored, result?.contents))
+    }
+
+    /// Deletes the good backups that no generation needs. Damaged ones neither count nor are
+    /// deleted: they may only need another recovery secret.
+    pub(crate) async fn prune(&mut self, interval: Duration, keep: usize) -> Result<(), Error> {
+        let mut good = BTreeSet::new();
+        for name in self.refresh().await? {
+            if self.verify(&name, PAUSE_MAX).await?.is_some() {
+                good.insert(name);
+            }
+        }
+        for name in expired(&good, interval, keep) {
+            self.location.delete(&name).await?;
+        }
+        Ok(())
+    }
+
+    /// Describes the newest damaged backup that was found recently and still exists.
+    pub(crate) fn damage(&self) -> Option<&str> {
+        self.damaged
+            .values()
+            .rfind(|damage| damage.found_at.elapsed() < DAMAGE_REPORTED)
+            .map(|damage| damage.problem.as_str())
+    }
+
+    /// Returns the names, the newest first. Forgets the backups that were deleted or overwritten.
+    async fn refresh(&mut self) -> Result<Vec<Name>, Error> {
+        let mut listing = self.location.listing().await?;
+        listing.retain(|name, _| self.location.belongs_to(&self.owner, name));
+        self.good.retain(|name, _| listing.get(name) == self.listing.get(name));
+        self.damaged.retain(|name, _| listing.get(name) == self.listing.get(name));
+        self.listing = listing;
+        Ok(self.listing.keys().rev().cloned().collect())
+    }
+
+    /// Returns the summary of a backup if it is good. Reads it unless it was verified recently.
+    async fn verify(
+        &mut self,
+        name: &Name,
+        pause_min: Duration,
+    ) -> Result<Option<Contents>, Error> {
+        if self.damaged.contains_key(name) {
+            return Ok(None);
+        }
+        if let Some(verified) = self.good.get(name)
+            && verified.at.elapsed() < verified.pause.max(pause_min)
+        {
+            return Ok(Some(verified.contents.clone()));
+        }
+        let at = Instant::now();
+        let result = self.location.read(&name.to_string()).await;
+        match result {
+            Ok(backup) => {
+                let pause = self.verify_interval.unwrap_or_else(|| {
+                    at.elapsed().saturating_mul(PAUSE_RATIO).clamp(PAUSE_MIN, PAUSE_MAX)
+                });
+                let verified = Verified { contents: backup.contents.clone(), at, pause };
+                self.good.insert(name.clone(), verified);
+                Ok(Some(backup.contents))
+            }
+            Err(error) if error.is_damage() => {
+                let address = self.location.address(name);
+                let problem = format!("{address} is damaged: {}", chain(&error));
+                tracing::error!(problem, "damaged backup found");
+                self.damaged.insert(name.clone(), Damage { problem, found_at: at });
+                // The cause may have affected the other backups too.
+                self.good.clear();
+                Ok(None)
+            }
+            Err(Error::NotFound | Error::Content(BackupError::Level { .. })) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+}

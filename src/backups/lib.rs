@@ -1,0 +1,22 @@
+//! Scheduled backups: where they are stored, when they are written, and which ones are kept.
+//!
+//! [`hydrascale_cluster::backup`] interprets the content of a backup.
+
+mod bucket;
+mod catalog;
+mod directory;
+mod error;
+mod generations;
+mod location;
+mod name;
+mod schedule;
+mod secret;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+pub use self::error::Error;
+pub use self::location::{Backup, Location, Newest};
+pub use self::name::Name;
+pub use self::secret::RecoverySecret;
+pub use self::writer::{BackupMetrics, Options, run};

@@ -1,0 +1,215 @@
+//! A place that stores backups: a directory, or a prefix in a bucket.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::{fmt, fs};
+
+use bytes::Bytes;
+use hydrascale_cluster::backup::{Contents, check};
+use hydrascale_config::{BackupConfig, BucketConfig};
+use object_store::aws::AmazonS3Builder;
+use tokio::task::spawn_blocking;
+
+use crate::bucket::Bucket;
+use crate::name::Owner;
+use crate::{Error, Name, RecoverySecret, directory};
+
+/// Backups in a location, each with a text that changes when it is overwritten.
+pub(crate) type Listing = BTreeMap<Name, String>;
+
+/// Directory or bucket prefix with scheduled backups.
+#[derive(Clone)]
+pub struct Location {
+    pub(crate) storage: Storage,
+    /// File with the recovery secret. It is read at each use, so that its loss is noticed.
+    pub(crate) secret_file: Option<PathBuf>,
+}
+
+#[derive(Clone)]
+pub(crate) enum Storage {
+    Directory(PathBuf),
+    Bucket(Bucket),
+}
+
+/// Backup that was authenticated, decrypted and verified.
+pub struct Backup {
+    /// Name in its location.
+    pub name: Name,
+    /// Content in the format of `backup create`.
+    pub bytes: Bytes,
+    /// Summary of the content.
+    pub contents: Contents,
+}
+
+/// Result of the search for the newest backups.
+#[derive(Default)]
+pub struct Newest {
+    /// Newest good backup of each cluster, by cluster id.
+    pub backups: BTreeMap<String, Backup>,
+    /// Unusable backups that may be newer.
+    pub skipped: Vec<(Name, Error)>,
+}
+
+impl Location {
+    /// Opens the locations to which a replica writes. Blocks like [`Self::bucket`].
+    pub fn configured(config: &BackupConfig) -> Vec<Result<Self, Error>> {
+        let directory = config.directory.iter().map(|path| Ok(Self::directory(path)));
+        directory.chain(config.bucket.iter().map(Self::bucket)).collect()
+    }
+
+    /// Returns the location of a directory.
+    pub fn directory(path: &Path) -> Self {
+        Self { storage: Storage::Directory(path.to_owned()), secret_file: None }
+    }
+
+    /// Opens a bucket with the `AWS_*` variables of this process. Reads files, but sends no request.
+    ///
+    /// # Errors
+    /// The URL, the recovery secret or a variable is invalid.
+    pub fn bucket(config: &BucketConfig) -> Result<Self, Error> {
+        RecoverySecret::load(&config.secret_file)?;
+        let bucket = Bucket::new(&config.url, AmazonS3Builder::from_env())?;
+        Ok(Self { storage: Storage::Bucket(bucket), secret_file: Some(config.secret_file.clone()) })
+    }
+
+    /// Sets the recovery secret, for a directory with objects that were copied from a bucket.
+    #[must_use]
+    pub fn with_secret_file(self, secret_file: Option<PathBuf>) -> Self {
+        Self { secret_file, ..self }
+    }
+
+    /// Returns the path or URL of a backup.
+    pub fn address(&self, name: &Name) -> String {
+        format!("{}/{name}", self.to_string().trim_end_matches('/'))
+    }
+
+    /// Lists the backups of all clusters without reading them, the latest date first.
+    ///
+    /// # Errors
+    /// The location cannot be listed.
+    pub async fn list(&self) -> Result<Vec<Name>, Error> {
+        let mut names: Vec<Name> = self.listing().await?.into_keys().rev().collect();
+        names.sort_by_key(|name| Reverse(name.taken_at));
+        Ok(names)
+    }
+
+    /// Finds the newest good backup of each cluster. Dates do not decide, since clocks can be wrong.
+    ///
+    /// # Errors
+    /// A backup cannot be read for another reason than [damage](Error::is_damage).
+    pub async fn newest(&self) -> Result<Newest, Error> {
+        let mut newest = Newest::default();
+        let mut names: Vec<Name> = self.listing().await?.into_keys().collect();
+        while let Some(name) = names.pop() {
+            match self.read(&name.to_string()).await {
+                Ok(backup) => {
+                    names.retain(|older| !older.is_same_series(&name));
+                    let known = newest.backups.get(&name.cluster_id);
+                    if known.is_none_or(|other| other.contents.index < backup.contents.index) {
+                        newest.backups.insert(name.cluster_id, backup);
+                    }
+                }
+                Err(error) if error.is_damage() => newest.skipped.push((name, error)),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(newest)
+    }
+
+    /// Reads and verifies the backup with this file name.
+    ///
+    /// # Errors
+    /// The backup is missing, damaged or not authentic, or the storage fails.
+    pub async fn read(&self, file_name: &str) -> Result<Backup, Error> {
+        let name = Name::parse(file_name).ok_or(Error::NotAuthentic)?;
+        let (stored, secret) = match &self.storage {
+            Storage::Directory(path) => {
+                let secret = if name.tag.is_some() { Some(self.secret().await?) } else { None };
+                let file = path.join(file_name);
+                (Bytes::from(spawn_blocking(move || directory::read(&file)).await??), secret)
+            }
+            Storage::Bucket(bucket) => {
+                let secret = self.secret().await?;
+                let ciphertext = bucket.read(&name, &secret).await?;
+                (ciphertext, Some(secret))
+            }
+        };
+        spawn_blocking(move || Backup::verify(name, stored, secret.as_ref())).await?
+    }
+
+    pub(crate) async fn listing(&self) -> Result<Listing, Error> {
+        match self.storage.clone() {
+            Storage::Directory(path) => Ok(spawn_blocking(move || directory::list(&path)).await??),
+            Storage::Bucket(bucket) => bucket.list().await,
+        }
+    }
+
+    /// Stores a backup completely or not at all, and returns its final name.
+    pub(crate) async fn write(
+        &self,
+        owner: Owner,
+        name: Name,
+        bytes: Vec<u8>,
+    ) -> Result<Name, Error> {
+        match self.storage.clone() {
+            Storage::Directory(path) => {
+                let write = move || directory::write(&path, &owner, &name, &bytes).map(|()| name);
+                Ok(spawn_blocking(write).await??)
+            }
+            Storage::Bucket(bucket) => {
+                let secret = self.secret().await?;
+                let (tagged, ciphertext) =
+                    spawn_blocking(move || secret.encrypt(name, &bytes)).await??;
+                bucket.write(&tagged, ciphertext).await?;
+                Ok(tagged)
+            }
+        }
+    }
+
+    pub(crate) async fn delete(&self, name: &Name) -> Result<(), Error> {
+        match &self.storage {
+            Storage::Directory(path) => {
+                let file = path.join(name.to_string());
+                Ok(spawn_blocking(move || fs::remove_file(file)).await??)
+            }
+            Storage::Bucket(bucket) => bucket.delete(name).await,
+        }
+    }
+
+    /// Returns true if `owner` may count and delete this backup.
+    pub(crate) fn belongs_to(&self, owner: &Owner, name: &Name) -> bool {
+        match self.storage {
+            Storage::Directory(_) => owner.wrote_file(name),
+            Storage::Bucket(_) => owner.is_same_cluster(name),
+        }
+    }
+
+    async fn secret(&self) -> Result<RecoverySecret, Error> {
+        let path = self.secret_file.clone().ok_or(Error::NoSecret)?;
+        spawn_blocking(move || RecoverySecret::load(&path)).await?
+    }
+}
+
+impl fmt::Display for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.storage {
+            Storage::Directory(path) => write!(f, "{}", path.display()),
+            Storage::Bucket(bucket) => f.write_str(&bucket.url),
+        }
+    }
+}
+
+impl Backup {
+    fn verify(name: Name, stored: Bytes, secret: Option<&RecoverySecret>) -> Result<Self, Error> {
+        let bytes = match secret {
+            Some(secret) => Bytes::from(secret.decrypt(&name, &stored)?),
+            None => stored,
+        };
+        let contents = check(&bytes[..])?;
+        if contents.cluster_id != name.cluster_id {
+            return Err(Error::Misnamed(contents.cluster_id));
+        }
+        Ok(Self { name, bytes, contents })
+    }
+}

@@ -1,0 +1,45 @@
+//! The command `backup list`.
+
+use std::path::Path;
+
+use anyhow::Context as _;
+use hydrascale_backups::{Error, Location};
+use hydrascale_cli::{Context, Table};
+use hydrascale_runtime::chain;
+use serde_json::json;
+
+use super::source::open_location;
+
+/// Lists the backups at `path`, or in the configured locations. Reads each one, since a name alone
+/// proves nothing.
+pub(super) async fn list(path: Option<&Path>, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let locations = match path {
+        Some(path) => vec![open_location(path, context)?],
+        None => {
+            let missing = "no backups are configured; give a directory or an s3:// URL";
+            let config = context.config()?.backup.context(missing)?;
+            Location::configured(&config).into_iter().collect::<Result<_, _>>()?
+        }
+    };
+    let mut table = Table::new(&["Taken", "Nodes", "Status", "Backup"]);
+    let mut items = Vec::new();
+    for location in locations {
+        for name in location.list().await.with_context(|| format!("cannot list {location}"))? {
+            let address = location.address(&name);
+            let (status, contents) = match location.read(&name.to_string()).await {
+                Ok(backup) => ("ok", Some(backup.contents)),
+                // It was pruned in the meantime.
+                Err(Error::NotFound) => continue,
+                Err(error) => {
+                    context.out.note(&format!("warning: {address}: {}", chain(&error)));
+                    (if error.is_damage() { "damaged" } else { "unknown" }, None)
+                }
+            };
+            items.push(json!({"backup": address, "status": status, "contents": contents}));
+            let nodes = contents.map(|contents| contents.nodes.to_string()).unwrap_or_default();
+            let taken = name.taken_at.to_string();
+            table.row([taken.into(), nodes.into(), status.into(), address.into()]);
+        }
+    }
+    context.out.list(&table, &items)
+}

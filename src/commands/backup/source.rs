@@ -1,0 +1,140 @@
+//! Resolves the argument that names a backup: a file, standard input, a directory or a URL.
+
+use std::fs::File;
+use std::io::{self, BufReader, Read};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, bail, ensure};
+use bytes::Bytes;
+use hydrascale_backups::{Backup, Error, Location};
+use hydrascale_cli::{Context, Progress};
+use hydrascale_config::BucketConfig;
+use hydrascale_runtime::chain;
+
+use super::{is_standard, summary};
+
+/// Backup that a command reads.
+#[derive(Clone)]
+pub(crate) enum Source {
+    StandardInput,
+    File(PathBuf),
+    /// Backup from a location, already authenticated and decrypted.
+    Loaded {
+        address: String,
+        bytes: Bytes,
+    },
+}
+
+impl Source {
+    /// Resolves `path`. A directory or a bucket prefix stands for its newest good backup.
+    pub(crate) async fn open(path: &Path, context: &mut Context<'_, '_>) -> anyhow::Result<Self> {
+        if is_standard(path) {
+            return Ok(Self::StandardInput);
+        }
+        let text = path.to_string_lossy();
+        let (location, backup) = if text.ends_with(".backup.age") {
+            let (parent, name) = text.rsplit_once('/').unwrap_or((".", &*text));
+            let location = open_location(Path::new(parent), context)?;
+            let backup = location.read(name).await.with_context(|| text.to_string())?;
+            (location, backup)
+        } else if is_url(path) || path.is_dir() {
+            let location = open_location(path, context)?;
+            let backup = newest(&location, context).await?;
+            (location, backup)
+        } else {
+            return Ok(Self::File(path.to_owned()));
+        };
+        Ok(Self::Loaded { address: location.address(&backup.name), bytes: backup.bytes })
+    }
+
+    /// Returns the name for messages.
+    pub(crate) fn name(&self) -> String {
+        match self {
+            Self::StandardInput => "standard input".to_owned(),
+            Self::File(path) => path.display().to_string(),
+            Self::Loaded { address, .. } => address.clone(),
+        }
+    }
+
+    /// Passes the backup to `read` on a separate thread.
+    pub(crate) async fn read<T: Send + 'static>(
+        &self,
+        activity: &str,
+        progress: Progress<'_>,
+        read: impl FnOnce(&mut dyn Read) -> T + Send + 'static,
+    ) -> anyhow::Result<T> {
+        let source = self.clone();
+        let reading = progress.run_blocking(activity, move |count| {
+            source.into_reader().map(|input| read(&mut count.of(input)))
+        });
+        reading.await?
+    }
+
+    fn into_reader(self) -> anyhow::Result<Box<dyn Read>> {
+        match self {
+            Self::StandardInput => Ok(Box::new(io::stdin().lock())),
+            Self::File(path) => {
+                let unreadable = || format!("{} cannot be read", path.display());
+                Ok(Box::new(BufReader::new(File::open(&path).with_context(unreadable)?)))
+            }
+            Self::Loaded { bytes, .. } => Ok(Box::new(io::Cursor::new(bytes))),
+        }
+    }
+}
+
+/// Opens a directory, or the URL of a bucket prefix.
+pub(super) fn open_location(path: &Path, context: &Context<'_, '_>) -> anyhow::Result<Location> {
+    if is_url(path) {
+        let url = path.to_string_lossy().into_owned();
+        let secret_file = secret_file(context)?.ok_or(Error::NoSecret)?;
+        return Ok(Location::bucket(&BucketConfig { url, secret_file })?);
+    }
+    ensure!(path.is_dir(), "{} is neither a directory nor an s3:// URL", path.display());
+    // Unencrypted backups are readable without a valid configuration.
+    Ok(Location::directory(path).with_secret_file(secret_file(context).unwrap_or_default()))
+}
+
+fn is_url(path: &Path) -> bool {
+    path.to_string_lossy().contains("://")
+}
+
+fn secret_file(context: &Context<'_, '_>) -> anyhow::Result<Option<PathBuf>> {
+    if let Some(path) = context.environment.variable("HYDRASCALE_BACKUP_RECOVERY_SECRET_FILE") {
+        return Ok(Some(path.into()));
+    }
+    Ok(context.server_config()?.and_then(|config| Some(config.backup?.bucket?.secret_file)))
+}
+
+/// Returns the newest good backup, if the location has those of exactly one cluster.
+async fn newest(location: &Location, context: &mut Context<'_, '_>) -> anyhow::Result<Backup> {
+    let mut found = location.newest().await.with_context(|| format!("cannot read {location}"))?;
+    for (name, error) in &found.skipped {
+        let address = location.address(name);
+        context.out.note(&format!("warning: skipped {address}: {}", chain(error)));
+    }
+    let describe = |backup: &Backup| {
+        let address = location.address(&backup.name);
+        format!("{address} (taken {}; {})", backup.name.taken_at, summary(&backup.contents))
+    };
+    if found.backups.len() > 1 {
+        let choices: Vec<String> = found.backups.values().map(describe).collect();
+        bail!(
+            "{location} has backups of {} clusters; repeat the command with one of their newest \
+             backups:\n  {}",
+            choices.len(),
+            choices.join("\n  "),
+        );
+    }
+    let Some((_, backup)) = found.backups.pop_first() else {
+        bail!("{location} has no usable scheduled backup; check the location, or name a file");
+    };
+    context.out.note(&format!("using {}", describe(&backup)));
+    if !found.skipped.is_empty() {
+        context.out.note(&format!(
+            "WARNING: this may not be the newest backup. It lacks all changes after {}, including \
+             revocations, that the skipped backups may contain",
+            backup.name.taken_at,
+        ));
+    }
+    Ok(backup)
+}
