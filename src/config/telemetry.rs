@@ -24,4 +24,4 @@ pub use self::output::dropped_log_lines;
 pub use self::replica_id::set_replica_id;
 #[cfg(any(test, feature = "testing"))]
 pub use self::traces::testing;
-pub use self::traces::{TRACEPARENT, continue_trace, traceparent};
+pub use self::traces::{ExporterError, TRACEPARENT, check_exporter, continue_trace, traceparent};

@@ -67,6 +67,10 @@ fn parse_level(text: &str) -> Option<LevelFilter> {
 
 impl OtlpConfig {
     pub(crate) fn read(reader: &mut Reader<'_>) -> Option<Self> {
+        reader.tolerating("it is ignored", Self::read_keys)
+    }
+
+    fn read_keys(reader: &mut Reader<'_>) -> Option<Self> {
         let endpoint = reader.parse("otlp.endpoint", |text| {
             if text.starts_with("http://") || text.starts_with("https://") {
                 Ok(text.to_owned())

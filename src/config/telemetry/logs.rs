@@ -4,7 +4,6 @@ use std::io::IsTerminal as _;
 use std::sync::OnceLock;
 
 use hydrascale_types::ReplicaId;
-use opentelemetry_otlp::ExporterBuildError;
 use opentelemetry_sdk::trace::SdkTracerProvider;
 use tracing_subscriber::filter::{EnvFilter, LevelFilter};
 use tracing_subscriber::fmt::MakeWriter;
@@ -27,15 +26,6 @@ static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
 /// Errors of the telemetry setup.
 #[derive(Debug, thiserror::Error)]
 pub enum TelemetryError {
-    /// The exporter rejected its configuration.
-    #[error("cannot export traces to {endpoint}; check `otlp.endpoint`")]
-    Exporter {
-        /// The configured endpoint.
-        endpoint: String,
-        /// Cause.
-        #[source]
-        source: ExporterBuildError,
-    },
     /// The process already has a subscriber.
     #[error("logging is already initialized")]
     Twice(#[source] TryInitError),
@@ -49,7 +39,7 @@ pub struct Telemetry {
 }
 
 /// Initializes logs and traces for the whole process. Must be called inside a runtime if OTLP is
-/// configured.
+/// configured. An exporter that fails [`check_exporter`](super::check_exporter) is left out.
 ///
 /// # Errors
 /// See [`TelemetryError`].
@@ -70,14 +60,7 @@ pub fn init(
             (text_lines(output, colors_allowed, &REPLICA_ID), guard)
         }
     };
-    let provider = otlp
-        .map(|config| {
-            traces::provider(config, replica_name).map_err(|source| TelemetryError::Exporter {
-                endpoint: config.endpoint.clone(),
-                source,
-            })
-        })
-        .transpose()?;
+    let provider = otlp.and_then(|config| traces::provider(config, replica_name).ok());
     let spans = provider.as_ref().map(own_spans);
     let (filter, handle) = reload::Layer::new(EnvFilter::new(directives(log.level)));
     tracing_subscriber::registry()

@@ -2,7 +2,8 @@
 
 use opentelemetry::propagation::{Extractor, TextMapPropagator};
 use opentelemetry::trace::{TraceContextExt, TracerProvider as _};
-use opentelemetry_otlp::{ExporterBuildError, SpanExporter, WithExportConfig};
+use opentelemetry_otlp::tonic_types::transport::ClientTlsConfig;
+use opentelemetry_otlp::{SpanExporter, WithExportConfig, WithTonicConfig};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
@@ -74,12 +75,35 @@ impl Extractor for Header<'_> {
     }
 }
 
+/// The trace exporter rejected its settings. The text omits the endpoint, which may contain a token.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot export traces (otlp.endpoint or OTEL_EXPORTER_OTLP_*): {0}")]
+pub struct ExporterError(String);
+
+/// Checks the settings of the exporter without connecting. Must be called inside a runtime.
+///
+/// # Errors
+/// The endpoint or a variable is invalid, or the host has no root certificates for HTTPS.
+pub fn check_exporter(config: &OtlpConfig) -> Result<(), ExporterError> {
+    exporter(config).map(drop)
+}
+
+fn exporter(config: &OtlpConfig) -> Result<SpanExporter, ExporterError> {
+    let mut builder = SpanExporter::builder().with_tonic().with_endpoint(&config.endpoint);
+    // The library's default TLS settings trust no certificate.
+    if !config.endpoint.starts_with("http://") {
+        builder = builder.with_tls_config(ClientTlsConfig::new().with_native_roots());
+    }
+    builder
+        .build()
+        .map_err(|error| ExporterError(error.to_string().replace(&config.endpoint, "(hidden)")))
+}
+
 /// Creates the provider that exports spans of the replica with this name.
 pub(super) fn provider(
     config: &OtlpConfig,
     replica_name: &str,
-) -> Result<SdkTracerProvider, ExporterBuildError> {
-    let exporter = SpanExporter::builder().with_tonic().with_endpoint(&config.endpoint).build()?;
+) -> Result<SdkTracerProvider, ExporterError> {
     let resource = Resource::builder()
         .with_service_name("hydrascale")
         .with_attribute(opentelemetry::KeyValue::new(
@@ -88,7 +112,7 @@ pub(super) fn provider(
         ))
         .build();
     Ok(SdkTracerProvider::builder()
-        .with_batch_exporter(exporter)
+        .with_batch_exporter(exporter(config)?)
         .with_sampler(Sampler::ParentBased(Box::new(Sampler::TraceIdRatioBased(
             config.sample_ratio,
         ))))

@@ -117,7 +117,9 @@ fn a_typing_error_does_not_replace_a_working_value() {
 
 #[test]
 fn an_error_does_not_quote_a_url_with_credentials() {
-    let error = check(&format!("{MINIMAL}otlp: {{endpoint: 'htp://u:hush@x'}}")).unwrap_err();
+    let text = format!("{MINIMAL}otlp: {{endpoint: 'htp://u:hush@x'}}");
+    assert_eq!(check(&text).unwrap().otlp, None, "a replica starts without traces");
+    let error = reload(&check(MINIMAL).unwrap(), &text).unwrap_err();
     assert!(!error.to_string().contains("hush"), "{error}");
 }
 
