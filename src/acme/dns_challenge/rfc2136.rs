@@ -47,6 +47,11 @@ impl Rfc2136 {
     /// Sends an update that adds and deletes these records.
     async fn update(&self, add: Vec<Record>, delete: Vec<Record>) -> Result<(), ProviderError> {
         let Rfc2136Config { server, zone, key, .. } = &self.config;
+        let Some(key) = key else {
+            let problem = "dns.certificates.rfc2136.key_file was unusable when this replica \
+                           started; fix the file and restart the replica";
+            return Err(ProviderError(problem.to_owned()));
+        };
         let mut request = query(zone, RecordType::SOA);
         request.metadata.op_code = OpCode::Update;
         for mut record in delete {

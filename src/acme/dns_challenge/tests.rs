@@ -289,7 +289,7 @@ async fn rfc2136() -> (TcpListener, Rfc2136) {
         check_servers: vec![server.clone()],
         server,
         zone: name("tn.example"),
-        key: TSigner::new(vec![1; 32], TsigAlgorithm::HmacSha256, name("acme"), 300).unwrap(),
+        key: TSigner::new(vec![1; 32], TsigAlgorithm::HmacSha256, name("acme"), 300).ok(),
     };
     (listener, Rfc2136::new(config, || Timestamp::from_unix_ms(1_800_000_000_000)))
 }

@@ -46,8 +46,8 @@ pub struct Rfc2136Config {
     pub server: HostPort,
     /// Zone that contains the base domain (`zone`).
     pub zone: Name,
-    /// TSIG key (`key_name`, `key_algorithm`, `key_file`).
-    pub key: TSigner,
+    /// TSIG key (`key_name`, `key_algorithm`, `key_file`); `None` if the file is unusable.
+    pub key: Option<TSigner>,
     /// Servers that must have a new record (`check_servers`); empty = the servers in the NS
     /// records.
     pub check_servers: Vec<HostPort>,
@@ -127,11 +127,11 @@ fn read_rfc2136(reader: &mut Reader<'_>, base: Name) -> Option<Rfc2136Config> {
     let algorithm =
         reader.parse(&key("key_algorithm"), parse_algorithm).unwrap_or(TsigAlgorithm::HmacSha256);
     let signer = read_key(&reader.path(&key("key_file"))?, name?, algorithm)
-        .map_err(|problem| reader.fail_key(&key("key_file"), problem));
+        .map_err(|problem| reader.unsupported(format!("{}: {problem}", key("key_file"))));
     Some(Rfc2136Config {
         server: server?,
         zone: zone.unwrap_or(base),
-        key: signer.ok()?,
+        key: signer.ok(),
         check_servers,
     })
 }

@@ -13,7 +13,8 @@ fn a_provider_turns_certificates_on_and_its_secret_is_never_printed() {
     let path = file.path().display();
     let text = with("rfc2136", &format!("server: 'ns:53', key_name: acme, key_file: {path}"));
     std::fs::write(&file, "secret: AQID").unwrap();
-    assert!(errors(&text).contains("in base64") && !errors(&text).contains("AQID"));
+    let warning = check(&text).unwrap().unsupported[0].to_string();
+    assert!(warning.contains("in base64") && !warning.contains("AQID"), "{warning}");
     std::fs::write(&file, "AQID\n").unwrap();
     let config = check(&text).unwrap();
     assert!(config.dns.certificates && !check(MINIMAL).unwrap().dns.certificates);
