@@ -6,6 +6,7 @@ pub(crate) mod connection;
 mod listener;
 mod observe;
 mod open;
+pub(crate) mod preflight;
 mod service;
 mod silence;
 mod start;

@@ -3,3 +3,4 @@
 pub(crate) mod core;
 pub(crate) mod messages;
 pub(crate) mod network;
+pub(crate) mod preflight;

@@ -93,3 +93,25 @@ fn endless() -> impl Stream<Item = Bytes> + Send + 'static {
         }
     })
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_preflight_check_runs_on_the_requested_replica() {
+    use hydrascale_proto::raft::v1::PreflightReply;
+
+    let cluster = TestCluster::three().await;
+    let mut running = cluster.running();
+    let (from, to) = (running.next().unwrap(), running.next().unwrap());
+    assert!(from.replica().preflight(to.id()).await.is_err(), "nothing runs the check yet");
+
+    let (queue, mut requests) = mpsc::channel(1);
+    to.replica().set_preflight_queue(queue);
+    let _checker = tokio::spawn(async move {
+        while let Some(request) = requests.recv().await {
+            let errors = vec!["no key".to_owned()];
+            request.send(PreflightReply { errors, ..PreflightReply::default() }).unwrap();
+        }
+    });
+    for asking in [from, to] {
+        assert_eq!(asking.replica().preflight(to.id()).await.unwrap().errors, ["no key"]);
+    }
+}

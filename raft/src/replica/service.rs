@@ -295,6 +295,14 @@ impl Peer for PeerService {
         Ok(Response::new(pb::CheckLinkReply {}))
     }
 
+    async fn preflight(
+        &self,
+        request: Request<pb::PreflightRequest>,
+    ) -> Result<Response<pb::PreflightReply>, Status> {
+        self.core.guard.admit(&request)?;
+        self.core.preflight_here().await.map(Response::new)
+    }
+
     async fn carry(
         &self,
         request: Request<Streaming<pb::ApplicationMessage>>,

@@ -266,6 +266,7 @@ async fn build_core(
         tls,
         credentials: ArcSwap::from_pointee(credentials),
         message_handler: OnceLock::new(),
+        preflight_queue: OnceLock::new(),
         introducer: OnceLock::new(),
         not_admitted: None.into(),
         identity,

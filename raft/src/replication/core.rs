@@ -121,6 +121,8 @@ pub(crate) struct Core {
     pub(crate) not_admitted: ArcSwapOption<String>,
     /// Receiver of application messages, once the application has set it.
     pub(crate) message_handler: OnceLock<Arc<dyn MessageHandler>>,
+    /// Receiver of the requests for a preflight check.
+    pub(crate) preflight_queue: OnceLock<super::preflight::PreflightQueue>,
     pub(crate) introducer: OnceLock<Introducer>,
 }
 

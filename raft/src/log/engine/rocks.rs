@@ -64,6 +64,15 @@ impl RocksEngine {
         Ok(read(&db))
     }
 
+    /// Passes the database in `path` to `read` without locking it. Changes no file.
+    pub(crate) fn peek<T>(
+        path: &Path,
+        read: impl FnOnce(&dyn Read) -> T,
+    ) -> Result<T, EngineError> {
+        let db = open_read_only(path, &Table::ALL)?;
+        Ok(read(&db))
+    }
+
     /// See [`Engine::reread`]. No file may be deleted meanwhile.
     fn reread_files(&self, read: &mut dyn FnMut(&dyn Read)) -> Result<(), EngineError> {
         let path = self.db.path();
