@@ -216,6 +216,22 @@ tests:
         exp_samples: [{labels: '{job="bad"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'hydrascale_preflight_errors{job="bad"}', values: 1x60}
+      - {series: 'hydrascale_preflight_errors{job="good"}', values: 1x2 0x58}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleRestartWouldFail",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'hydrascale_tls_certificate_expiry_timestamp_seconds{job="bad"}', values: 7200x60}
+      - {series: 'hydrascale_tls_certificate_expiry_timestamp_seconds{job="good"}', values: 0x60}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleTlsCertificateExpires",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
       - {series: 'hydrascale_findings{job="bad",code="replica_halted",severity="error"}', values: 1x480}
       - {series: 'hydrascale_findings{job="good",code="replica_halted",severity="error"}', values: 1x10 0x470}
     promql_expr_test:

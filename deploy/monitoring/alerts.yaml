@@ -94,6 +94,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A service outside the cluster fails, or a repair needs a look. `hydrascale cluster status` names it.
+      - alert: HydrascaleRestartWouldFail
+        expr: hydrascale_preflight_errors > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: This replica would not start again. Keep it running, and run `hydrascale cluster upgrade check`.
+      - alert: HydrascaleTlsCertificateExpires
+        expr: (hydrascale_tls_certificate_expiry_timestamp_seconds > 0) - time() < 6 * 3600
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: A certificate file of this replica expires within six hours, or has expired. Renew it.
       - alert: HydrascaleStatusError
         expr: max by (job, code) (hydrascale_findings{severity="error"}) > 0
         for: 15m

@@ -88,6 +88,7 @@ pub(super) struct ThisReplica {
     pub(super) join_settings: OnceLock<JoinSettings>,
     own_config: Reloadable<pb::ConfigSummary>,
     relay_warnings: Reloadable<Vec<Finding>>,
+    tls_certificate_expiry: Reloadable<Option<Timestamp>>,
     pub(super) busiest_at_listeners: Reloadable<Vec<Busiest>>,
     alternatives: Reloadable<Option<Alternatives>>,
     pub(super) conflicts: Conflicts,
@@ -147,6 +148,7 @@ impl Cluster {
             join_settings: OnceLock::new(),
             own_config: Reloadable::default(),
             relay_warnings: Reloadable::default(),
+            tls_certificate_expiry: Reloadable::default(),
             busiest_at_listeners: Reloadable::default(),
             alternatives: Reloadable::default(),
             conflicts: Conflicts::default(),
@@ -419,6 +421,11 @@ impl Cluster {
     /// cluster cannot store it.
     pub fn own_config(&self) -> &Reloadable<pb::ConfigSummary> {
         &self.inner.replica.own_config
+    }
+
+    /// Returns the earliest expiry of this replica's certificate files, for the report.
+    pub fn tls_certificate_expiry(&self) -> &Reloadable<Option<Timestamp>> {
+        &self.inner.replica.tls_certificate_expiry
     }
 
     /// Returns this replica's warnings about the announced relay and STUN addresses, for the report.

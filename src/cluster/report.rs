@@ -69,6 +69,7 @@ impl Cluster {
         }
         report.add_findings(self.relay_warnings().get().iter().cloned());
         report.busiest_tailnets = self.busiest_tailnets();
+        report.tls_certificate_expiry = *self.tls_certificate_expiry().get();
         report.notices = configs.notices();
         report.notices.extend(self.join_notices());
         report

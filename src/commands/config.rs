@@ -9,9 +9,11 @@ use clap::Subcommand;
 use hydrascale_cli::{Output, Value};
 use hydrascale_cluster::backup::AtomicFile;
 use hydrascale_config::{Config, Environment, find_config_file, migrate};
-use hydrascale_doctor::{ConfigCheck, check_collisions};
+use hydrascale_doctor::ConfigCheck;
 use hydrascale_runtime::chain;
-use hydrascale_server::{check_files, check_move, check_reachability, check_start, check_tls};
+use hydrascale_server::{
+    BootError, SealingSourceError, ServeError, Subject, check_move, preflight,
+};
 use serde_json::json;
 use tokio::runtime::{Builder, Runtime};
 
@@ -78,45 +80,34 @@ pub(super) fn test(config: &Config, out: &mut Output<'_>) -> anyhow::Result<()> 
 
 /// Prints the notices and warnings of a start with this configuration. Fails if it would be refused.
 pub(super) async fn check(config: &Config, out: &mut Output<'_>) -> anyhow::Result<()> {
-    let about_tls = check_tls(config)?;
-    let about_ports = check_reachability(config);
-    for notice in config.notices.iter().chain(&about_tls).chain(&about_ports) {
+    let found = Box::pin(preflight(config, Subject::DataDir)).await;
+    for notice in &found.notices {
         out.note(&format!("notice: {notice}"));
     }
-    let found = find_problems(config).await;
-    let about_access = config.lasting_access_warnings().map(|finding| finding.to_string());
-    for warning in found.warnings.into_iter().chain(about_access) {
+    for warning in found.warnings.iter().cloned().chain(config.lasting_access_warnings()) {
         out.note(&format!("warning: {warning}"));
     }
-    ensure!(found.errors.is_empty(), found.errors.join("\n"));
+    ensure!(found.errors.is_empty(), found.error_lines().join("\n"));
     Ok(())
 }
 
 /// Returns the errors and warnings of `configtest`, for `doctor`.
 pub(super) fn problems(config: &Config) -> anyhow::Result<ConfigCheck> {
-    let mut found = runtime()?.block_on(find_problems(config));
-    match check_tls(config) {
-        Ok(overdue) => found.warnings.extend(overdue.into_iter().map(|notice| notice.0)),
-        Err(error) => found.errors.push(chain(&error)),
-    }
+    let mut checked = runtime()?.block_on(preflight(config, Subject::DataDir));
+    // `doctor` lists a key that only the service receives as not checked.
+    checked.errors.retain(|error| {
+        !matches!(
+            error,
+            ServeError::Boot(BootError::SealingSource(SealingSourceError::Unset { .. }))
+        )
+    });
+    let mut found =
+        ConfigCheck { errors: checked.error_lines(), warnings: checked.warning_lines() };
     match check_move(config) {
         Ok(warnings) => found.warnings.extend(warnings),
         Err(error) => found.errors.push(chain(&error)),
     }
     Ok(found)
-}
-
-async fn find_problems(config: &Config) -> ConfigCheck {
-    let mut found = check_files(config).await;
-    match check_start(config) {
-        Ok(warnings) => {
-            let warnings = config.unsupported.iter().chain(&warnings);
-            found.warnings.extend(warnings.map(ToString::to_string));
-        }
-        Err(error) => found.errors.push(chain(&error)),
-    }
-    check_collisions(config, &mut found);
-    found
 }
 
 fn runtime() -> std::io::Result<Runtime> {

@@ -68,6 +68,14 @@ impl Config {
         self.reload_from(file::read(Some(path.to_owned()))?)
     }
 
+    /// Returns the configuration that the next start would load. Blocks.
+    ///
+    /// # Errors
+    /// As [`Self::load`].
+    pub fn load_again(&self) -> Result<Self, ConfigErrors> {
+        Self::load(&self.values.environment, self.path())
+    }
+
     pub(super) fn reload_from(&self, source: Source) -> Result<Self, ConfigErrors> {
         let environment = &self.values.environment;
         let wanted = Self::check(Reader::new(environment, source))?;

@@ -135,7 +135,7 @@ impl Host<'_> {
     }
 
     async fn check_configuration(&self) -> Report {
-        let mut config = self.config.clone();
+        let config = self.config.clone();
         let configtest = self.configtest;
         let variable = match &config.cluster.sealing_keys {
             Some(SealingKeySource::Variable(name)) => Some(name.as_str()),
@@ -145,7 +145,6 @@ impl Host<'_> {
         let is_unset = variable.is_some_and(|name| self.environment.variable(name).is_none());
         let check = move |report: &mut Report| {
             if is_unset {
-                config.cluster.sealing_keys = None;
                 let reason = "only the service gets the sealing key; all else was checked";
                 report.skip(&[Check::Configuration], reason);
             }

@@ -254,6 +254,12 @@ pub fn parse_chain(
     if chain.is_empty() { Err(error(pem::Error::NoItemsFound)) } else { Ok(chain) }
 }
 
+/// Returns the end of a certificate's validity.
+pub fn expiry(chain: &[CertificateDer<'_>]) -> Option<Timestamp> {
+    let (_, leaf) = x509_parser::parse_x509_certificate(chain.first()?).ok()?;
+    Some(Timestamp::from_unix_ms(leaf.validity().not_after.timestamp().saturating_mul(1000)))
+}
+
 /// Returns the end of a certificate's validity if the certificate should have been renewed by now.
 pub fn overdue_end(chain: &[CertificateDer<'_>], now: Timestamp) -> Option<Timestamp> {
     let (_, leaf) = x509_parser::parse_x509_certificate(chain.first()?).ok()?;

@@ -17,7 +17,7 @@ use hydrascale_control::ControlLease;
 use hydrascale_net::tasks::{Tasks, joined};
 use hydrascale_proto::state::v1::TailnetEntry;
 use hydrascale_runtime::timers::ticks;
-use hydrascale_state::is_in_domain;
+use hydrascale_state::{State, is_in_domain};
 use hydrascale_types::TailnetId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -100,8 +100,7 @@ impl Running {
 pub struct NestedDomain(Arc<TailnetEntry>);
 
 /// Checks the base domain of a configuration. A new tailnet's domain is checked when it is created.
-pub(super) fn check_base_domain(config: &Config, cluster: &Cluster) -> Result<(), NestedDomain> {
-    let state = cluster.state();
+pub(super) fn check_base_domain(config: &Config, state: &State) -> Result<(), NestedDomain> {
     let other = state.additional_tailnets().overlapping(&config.dns.base_domain);
     other.map_or(Ok(()), |domain| Err(NestedDomain(Arc::clone(domain))))
 }

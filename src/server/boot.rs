@@ -1,7 +1,6 @@
 //! Cluster membership of a starting replica: the identity in its data directory, one obtained with
 //! a join token, or a new cluster.
 
-pub(crate) mod file_checks;
 pub(crate) mod first_import;
 pub(crate) mod headscale_data;
 pub(crate) mod new_cluster;

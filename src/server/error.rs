@@ -11,6 +11,7 @@ use hydrascale_relay::derp::{RelayKeyError, TlsError};
 use super::additional::NestedDomain;
 use super::boot::BootError;
 use super::policy_file::PolicyFileError;
+use super::preflight::StartProblem;
 
 /// Errors that prevent a replica from starting, or stop it.
 #[derive(Debug, thiserror::Error)]
@@ -38,9 +39,12 @@ pub enum ServeError {
     /// The threads for clients cannot be started.
     #[error("cannot start the threads for clients; raise the limit on open files")]
     Threads(#[source] io::Error),
-    /// The certificate of the client port cannot be used.
-    #[error("cannot start the client port (tls_cert_path, tls_key_path)")]
+    /// A certificate file cannot be used.
+    #[error("cannot use a TLS certificate (tls_cert_path or cluster.derp.cert_file)")]
     Tls(#[from] CertificateError),
+    /// The preflight check predicts that a later step of the start fails.
+    #[error(transparent)]
+    Preflight(#[from] StartProblem),
     /// The base domain cannot be used.
     #[error(transparent)]
     BaseDomain(#[from] NestedDomain),
@@ -88,6 +92,7 @@ impl ServeError {
             | Self::Socket { .. }
             | Self::Threads(_)
             | Self::Tls(_)
+            | Self::Preflight(_)
             | Self::BaseDomain(_)
             | Self::PolicyFile(_)
             | Self::RelayKey(_)

@@ -18,6 +18,7 @@ mod metrics;
 mod outage_record;
 mod own_threads;
 mod policy_file;
+mod preflight;
 mod reachability;
 mod relay;
 mod reload;
@@ -35,20 +36,18 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 pub use self::additional::NestedDomain;
-pub use self::boot::file_checks::check_files;
 pub use self::boot::headscale_data::decline_import;
-pub use self::boot::new_cluster::{check_init, check_move, check_providers, check_start};
+pub use self::boot::new_cluster::{check_init, check_move, check_providers};
 pub use self::boot::raft_config;
 pub use self::boot::{BootError, NewClusterRefused};
 pub use self::conflicts::{ClusterIsLive, check_no_live_cluster};
 pub use self::error::ServeError;
 pub use self::listeners::capacity::raise_open_files_limit;
 use self::listeners::tls::ClientTls;
-pub use self::listeners::tls::check_tls;
 use self::listeners::{Listeners, listen};
 use self::policy_file::PolicyFile;
 pub use self::policy_file::PolicyFileError;
-pub use self::reachability::check_reachability;
+pub use self::preflight::{Preflight, StartProblem, Subject, preflight};
 pub use self::running::STOP_MAX;
 use self::running::{Reload, RunningReplica};
 pub use self::sealing::source::SealingSourceError;
@@ -67,19 +66,10 @@ pub async fn serve(
     reload: Arc<Notify>,
 ) -> Result<(), ServeError> {
     raise_open_files_limit();
-    for notice in config.notices.iter().chain(&check_reachability(&config)) {
-        tracing::warn!("{}", notice.0);
-    }
-    for warning in check_start(&config)? {
-        tracing::warn!("{}", warning.0);
-    }
+    Box::pin(preflight(&config, Subject::Starting)).await.enforce()?;
     boot::new_cluster::check_providers_at_start(&config).await?;
     boot::new_cluster::check_no_live_cluster_at_start(&config).await?;
-    for unsupported in &config.unsupported {
-        tracing::error!("{}", unsupported.0);
-    }
     let client_tls = config.tls.as_ref().map(ClientTls::load).transpose()?;
-    let policy_file = PolicyFile::open(&config).await?;
     let peer_listener = listen("replicas", config.cluster.peer_listen).await?;
     let listeners = Listeners::bind(&config).await?;
     // A replica may wait long for the others that form its cluster. Until then it closes its client
@@ -100,6 +90,13 @@ pub async fn serve(
     }
     let Some(replica) = started? else {
         return Ok(());
+    };
+    let policy_file = match Box::pin(PolicyFile::open_at_start(&config, &replica, &machine)).await {
+        Ok(file) => file,
+        Err(error) => {
+            replica.shutdown().await;
+            return Err(error.into());
+        }
     };
     let listeners = match listeners {
         Some(listeners) => listeners,

@@ -37,6 +37,7 @@ use tokio::task::spawn_blocking;
 
 use self::collector::{Scrape, on_scrape};
 use self::http::HttpMetrics;
+use crate::preflight::monitor::PreflightMetrics;
 use crate::relay::derp_sources::DerpSourceMetrics;
 
 /// Parts of a replica that provide metrics.
@@ -53,6 +54,8 @@ pub(super) struct MetricsSources {
     pub(super) acme: AcmeMetrics,
     /// STUN requests.
     pub(super) stun: Arc<StunMetrics>,
+    /// Background preflight check.
+    pub(super) preflight: PreflightMetrics,
     /// Open map streams.
     pub(super) streams: MapStreams,
     /// Single sign-on.
@@ -88,6 +91,7 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
         derp_sources,
         acme,
         stun,
+        preflight,
         streams,
         oidc,
         grpc,
@@ -104,6 +108,7 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
     let mut plain = headscale_registry(cluster.clone(), &streams, &http);
     let mut own = Registry::with_prefix("hydrascale");
     oidc.register(&mut own);
+    preflight.register(&mut own);
     grpc.register(&mut own);
     scim.register(&mut own);
     webhooks.register(&mut own);

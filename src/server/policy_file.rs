@@ -12,25 +12,22 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_cluster::{Alarm, Cluster};
+use hydrascale_cluster::{Cluster, Machine};
 use hydrascale_config::{Config, PolicyMode};
 use hydrascale_net::reloadable::Reloadable;
-use hydrascale_policy::{Document, PolicyErrors, PolicyUsers, hidden_characters};
+use hydrascale_policy::{Document, PolicyErrors, PolicyUsers, Warnings, hidden_characters};
 use hydrascale_proto::state::v1::SetPolicy;
-use hydrascale_runtime::timers::next_tick;
+use hydrascale_raft::Replica;
 use hydrascale_state::{POLICY_BYTES_MAX, State};
-use hydrascale_types::FindingCode;
 use tokio::io::AsyncReadExt;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout_at};
+use tokio::time::{sleep, timeout};
 
 /// Delay between attempts while the cluster accepts no changes.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// Start of the subject of the alarm about a refused file; the id of the replica follows.
-const ALARM: &str = "policy file of replica ";
-/// Interval at which that alarm is compared with the result of the last reload.
-const ALARM_INTERVAL: Duration = Duration::from_secs(2);
+/// Time for which a replica without a usable file waits to receive the cluster's policy.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum number of characters of the replica name in the stored author.
 const NAME_CHARS_MAX: usize = 48;
 
@@ -79,22 +76,55 @@ pub(super) struct PolicyFile {
 }
 
 impl PolicyFile {
-    /// Reads the configured policy file, if the policy comes from a file. Reports the errors that
-    /// do not depend on the state of the tailnet.
+    /// Reads the configured policy file before the replica accepts clients. Returns `None` if there
+    /// is no file to apply.
     ///
     /// # Errors
-    /// See [`PolicyFileError`].
-    pub(super) async fn open(config: &Config) -> Result<Option<Self>, PolicyFileError> {
-        let mut file = Self::from_config(config);
-        if let Some(file) = &mut file {
+    /// The file is unusable, and the cluster has no policy to fall back on.
+    pub(super) async fn open_at_start(
+        config: &Config,
+        replica: &Replica,
+        machine: &Machine,
+    ) -> Result<Option<Self>, PolicyFileError> {
+        let Some(mut file) = Self::from_config(config) else {
+            return Ok(None);
+        };
+        let Err(error) = file.read().await else {
+            return Ok(Some(file));
+        };
+        // The store of a replica that has just rejoined is still empty.
+        let caught_up = async {
+            while !has_policy(&machine.state()) && replica.read_index().await.is_err() {
+                sleep(RETRY_INTERVAL).await;
+            }
+        };
+        let _ = timeout(CATCH_UP_TIMEOUT, caught_up).await;
+        if has_policy(&machine.state()) { Ok(None) } else { Err(error) }
+    }
+
+    /// Validates the configured file without applying it, and returns a warning about it. Its tests
+    /// run only if the state is known.
+    pub(super) async fn validate(
+        config: &Config,
+        state: Option<&Arc<State>>,
+    ) -> Result<Option<String>, PolicyFileError> {
+        let Some(mut file) = Self::from_config(config) else {
+            return Ok(None);
+        };
+        let Some(state) = state.filter(|state| state.tailnet().is_some()) else {
             file.read().await?;
+            return Ok(file.warning());
+        };
+        file.text = file.read_text().await?;
+        if plan(state, &file.text, false) != Plan::Keep {
+            file.check(Arc::clone(state)).await?;
         }
-        Ok(file)
+        Ok(None)
     }
 
     /// Returns a warning if the file has hidden characters or invalid relays. It is not an error before
     /// the state is known: a replica starts with such a file if its text is already in force.
-    pub(super) fn warning(&self) -> Option<String> {
+    fn warning(&self) -> Option<String> {
         let places = hidden_characters(&self.text);
         let document = Document::parse(&self.text, &PolicyUsers::default()).ok()?;
         let first = places.iter().chain(document.invalid_relays.iter()).next()?;
@@ -115,10 +145,15 @@ impl PolicyFile {
         })
     }
 
+    async fn read_text(&self) -> Result<String, PolicyFileError> {
+        read_text(&self.path, POLICY_BYTES_MAX).await.map_err(|error| PolicyFileError::Read {
+            path: self.path.clone(),
+            reason: error.to_string(),
+        })
+    }
+
     async fn read(&mut self) -> Result<(), PolicyFileError> {
-        let text = read_text(&self.path, POLICY_BYTES_MAX).await.map_err(|error| {
-            PolicyFileError::Read { path: self.path.clone(), reason: error.to_string() }
-        })?;
+        let text = self.read_text().await?;
         let read = move || Document::parse(&text, &PolicyUsers::default()).map(|_| text);
         let text = self.run_blocking(read).await?;
         self.text = text.map_err(|errors| self.invalid(&errors))?;
@@ -176,7 +211,7 @@ impl PolicyFile {
                 }
                 Plan::Replace(version) => version,
             };
-            self.check(state).await?;
+            self.log_warnings(&self.check(state).await?);
             let op = SetPolicy {
                 text: self.text.clone(),
                 author: self.author.clone(),
@@ -207,10 +242,13 @@ impl PolicyFile {
         })
     }
 
-    async fn check(&self, state: Arc<State>) -> Result<(), PolicyFileError> {
+    async fn check(&self, state: Arc<State>) -> Result<Warnings, PolicyFileError> {
         let text = self.text.clone();
         let checked = self.run_blocking(move || hydrascale_policy::check(&text, &state)).await?;
-        let warnings = checked.map_err(|errors| self.invalid(&errors))?;
+        checked.map_err(|errors| self.invalid(&errors))
+    }
+
+    fn log_warnings(&self, warnings: &Warnings) {
         for warning in warnings.iter() {
             tracing::debug!(%warning, "warning about the policy file");
         }
@@ -222,7 +260,6 @@ impl PolicyFile {
                 "policy file has warnings; run `policy check`"
             );
         }
-        Ok(())
     }
 
     /// Reads the file again. An unchanged file does not replace the policy, which another replica
@@ -235,7 +272,8 @@ impl PolicyFile {
 }
 
 /// Starts the task that applies the file when the replica starts and on every `reload`. The task
-/// ends only if the file is refused at the start; the returned channel then contains the error.
+/// ends only if the file is refused at the start and no policy is stored; the returned channel then
+/// contains the error. The preflight check reports a refused file in the status.
 pub(super) fn spawn(
     file: Option<PolicyFile>,
     config: Reloadable<Config>,
@@ -259,16 +297,16 @@ async fn run(
     cluster: &Cluster,
     reload: &Notify,
 ) -> Result<Infallible, PolicyFileError> {
-    if let Some(file) = &mut file {
-        file.apply(cluster, false).await?;
-    }
-    let mut failure = None;
-    loop {
-        cluster.set_replica_alarm(ALARM, failure.as_ref()).await;
-        if timeout_at(next_tick(ALARM_INTERVAL).deadline(), reload.notified()).await.is_err() {
-            continue;
+    if let Some(file) = &mut file
+        && let Err(error) = file.apply(cluster, false).await
+    {
+        if !has_policy(&cluster.state()) {
+            return Err(error);
         }
-        failure = None;
+        tracing::error!(%error, "cannot apply policy file, keeping the current policy");
+    }
+    loop {
+        reload.notified().await;
         // A file at a new path counts as changed.
         file = PolicyFile::from_config(&config.get())
             .map(|new| file.filter(|old| old.path == new.path).unwrap_or(new));
@@ -276,10 +314,13 @@ async fn run(
         tracing::info!(path = %file.path.display(), "reloading policy file");
         if let Err(error) = file.reload(cluster).await {
             tracing::error!(%error, "cannot apply policy file, keeping the current policy");
-            failure =
-                Some(Alarm::new(FindingCode::PolicyFileInvalid, &format!("not applied: {error}")));
         }
     }
+}
+
+/// Returns true if a policy is stored. Without one, all nodes can reach each other.
+pub(super) fn has_policy(state: &State) -> bool {
+    state.policy().is_some_and(|policy| !policy.text.trim().is_empty())
 }
 
 /// Reads a text file of at most `bytes_max` bytes.
@@ -396,20 +437,22 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_that_a_reload_refuses_is_in_the_status_until_it_is_corrected() {
-        let cluster = cluster_with(&[]).await;
-        let (file, _dir) = file("{}").await;
+    async fn a_failing_test_does_not_stop_a_replica_with_a_stored_policy() {
+        let cluster = cluster_with(&["{}"]).await;
+        let failing =
+            r#"{"acls": [], "tests": [{"src": "100.64.0.1", "accept": ["100.64.0.2:22"]}]}"#;
+        let (file, _dir) = file(failing).await;
+        let config = config(&file.path).into();
+        // The task handles the text that was read above, and only then this one.
+        std::fs::write(&file.path, "{ }").unwrap();
         let reload = Arc::new(Notify::new());
+        reload.notify_one();
         let mut tasks = JoinSet::new();
-        let _refused = spawn(None, config(&file.path).into(), &cluster, reload.clone(), &mut tasks);
-        let mut changes = cluster.subscribe();
-        for (text, alarms) in [("{", 1), ("{}", 0)] {
-            std::fs::write(&file.path, text).unwrap();
-            reload.notify_one();
-            while cluster.state().alarms().count() != alarms {
-                changes.recv().await.unwrap();
-            }
+        tokio::select! {
+            refused = spawn(Some(file), config, &cluster, reload, &mut tasks) => panic!("{refused:?}"),
+            () = until_in_force(&cluster, "{ }") => {}
         }
+        assert_eq!(cluster.state().policy().unwrap().version, 2);
     }
 
     async fn until_in_force(cluster: &Cluster, text: &str) {
@@ -483,12 +526,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_that_fails_its_tests_is_refused_at_the_start_in_one_line() {
+    async fn a_failing_test_stops_a_replica_without_a_stored_policy() {
         let failing = r#"{"acls": [], "tests": [
             {"src": "100.64.0.1", "accept": ["100.64.0.2:22"]},
             {"src": "100.64.0.1", "accept": ["100.64.0.3:22"]},
         ]}"#;
-        let cluster = cluster_with(&["{}"]).await;
+        let cluster = cluster_with(&[]).await;
         let (file, _dir) = file(failing).await;
         let mut tasks = JoinSet::new();
         let config = config(&file.path).into();
@@ -498,7 +541,7 @@ mod tests {
             .to_string();
         assert!(refused.contains("(policy.path): "), "{refused}");
         assert!(!refused.contains('\n'), "{refused}");
-        assert_eq!(cluster.state().policy().unwrap().version, 1);
+        assert!(cluster.state().policy().is_none());
     }
 
     #[tokio::test]

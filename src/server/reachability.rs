@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use hydrascale_config::{Config, Notice, PublicAddress, ServerUrl};
 
 /// Returns notices about hosts and ports that clients may not reach.
-pub fn check_reachability(config: &Config) -> Vec<Notice> {
+pub(crate) fn check_reachability(config: &Config) -> Vec<Notice> {
     let host = &config.derp.public_host;
     // A dial plan has only literal addresses, and the host of `server_url` is dialled anyway.
     let is_literal = |address| matches!(address, PublicAddress::Literal(_));

@@ -6,7 +6,7 @@ pub(crate) mod derp_sources;
 pub(crate) mod hand_off;
 pub(crate) mod mesh;
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -85,12 +85,17 @@ pub(super) fn start(
 /// Loads the relay's key. A copy of the Noise key's file is only reported, because a replica that has
 /// served with it must still start.
 fn load_key(config: &Config) -> Result<RelayPrivateKey, ServeError> {
-    let path = key_path(config);
-    let load = || RelayPrivateKey::load_or_create(&path);
-    let key = match config.derp.private_key_path {
-        Some(_) => load()?,
-        None => load_own_file(&path, load)?,
+    let own = config.cluster.data_dir.join("derp_private.key");
+    let load_own = || load_own_file(&own, || RelayPrivateKey::load_or_create(&own));
+    let Some(path) = &config.derp.private_key_path else {
+        return Ok(load_own()?);
     };
+    // Clients learn the key when they connect, so any key works.
+    let key = RelayPrivateKey::load_or_create(path).or_else(|error| {
+        let error = hydrascale_runtime::chain(&error);
+        tracing::warn!(error, "cannot use relay key file, using a key in the data directory");
+        load_own()
+    })?;
     if let Some(Ok(Some(noise))) = config.noise_key_import.as_deref().map(noise_key::read)
         && let Err(error) = key.ensure_differs(&noise)
     {
@@ -114,11 +119,6 @@ fn load_own_file<T, E: std::error::Error + 'static>(
         tracing::warn!(%path, error, "file of the relay is damaged and is created again");
         load()
     })
-}
-
-pub(super) fn key_path(config: &Config) -> PathBuf {
-    let path = config.derp.private_key_path.clone();
-    path.unwrap_or_else(|| config.cluster.data_dir.join("derp_private.key"))
 }
 
 fn certificate_source(config: &Config) -> CertificateSource {

@@ -100,7 +100,7 @@ fn reload(old: &Config, cluster: &Cluster) -> Config {
 
 fn read_and_check(old: &Config, cluster: &Cluster) -> Result<Config, ReloadError> {
     let config = old.reload().map_err(ReloadError::Config)?;
-    check_base_domain(&config, cluster)?;
+    check_base_domain(&config, &cluster.state())?;
     if config.tls != old.tls {
         check_tls(&config)?;
     }

@@ -23,24 +23,21 @@ pub struct StoreRequirements {
 
 impl Replica {
     /// Loads the applied state of a data directory into `machine`, without locking or changing the
-    /// directory. Returns `None` if it has no store. Blocks.
+    /// directory. Loads nothing if it has no store yet. Blocks.
     ///
     /// # Errors
     /// The store cannot be read. A running replica can cause this by deleting a file meanwhile.
-    pub fn peek(
-        data_dir: &Path,
-        machine: &dyn StateMachine,
-    ) -> Result<Option<StoreRequirements>, Cause> {
+    pub fn peek(data_dir: &Path, machine: &dyn StateMachine) -> Result<StoreRequirements, Cause> {
         let path = data_dir.join(DATABASE_DIR);
         if !path.try_exists()? {
-            return Ok(None);
+            return Ok(StoreRequirements::default());
         }
         let records = RocksEngine::peek(&path, |view| load(view, machine))??.records;
         let cluster = records.cluster();
-        Ok(Some(StoreRequirements {
+        Ok(StoreRequirements {
             sealing_key: cluster.and_then(|cluster| sealed_under(&cluster.ca_private_key)),
             feature_level: cluster.map(|_| records.level()),
-        }))
+        })
     }
 
     /// Sets the queue that receives the requests of [`Self::preflight`], unless one is set.

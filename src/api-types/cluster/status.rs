@@ -4,7 +4,7 @@
 //! Fields that an older replica does not send have their default value.
 
 use hydrascale_admin::{MemberStatus, Status};
-use hydrascale_types::{Finding, FindingCode, RegionId, ReplicaId};
+use hydrascale_types::{Finding, FindingCode, RegionId, ReplicaId, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -17,6 +17,9 @@ pub struct ClusterReport {
     pub status: Status<MemberReport>,
     /// Progress of an upgrade.
     pub upgrade: UpgradeStatus,
+    /// Earliest expiry of the certificate files that the responding replica presents to clients.
+    #[serde(rename = "tlsCertificateExpiry", skip_serializing_if = "Option::is_none")]
+    pub tls_certificate_expiry: Option<Timestamp>,
     /// The findings as lines of text.
     pub warnings: Vec<String>,
     /// Conditions that need an operator's attention.

@@ -44,7 +44,7 @@ impl Source {
 ///
 /// # Errors
 /// The start would create a new cluster and is refused, or the data directory cannot be read.
-pub fn check_start(config: &Config) -> Result<Vec<Notice>, BootError> {
+pub(crate) fn check_start(config: &Config) -> Result<Vec<Notice>, BootError> {
     Ok(match Source::of(&config.cluster)? {
         Source::New => check_init(config)?,
         // With the keys of headscale, this replica may be about to join a cluster that has imported.
@@ -85,7 +85,7 @@ fn foreign_token(config: &ClusterConfig) -> Option<Notice> {
     })
 }
 
-/// As [`check_start`], for a command that creates a new cluster. The warnings say if headscale's
+/// As `check_start`, for a command that creates a new cluster. The warnings say if headscale's
 /// database is imported.
 ///
 /// # Errors
@@ -149,7 +149,7 @@ fn refuse_public_http(config: &Config) -> Result<(), BootError> {
     }
 }
 
-/// Rehearses the import of a database file by a new cluster, and returns warnings. [`check_start`]
+/// Rehearses the import of a database file by a new cluster, and returns warnings. `check_start`
 /// reports a database that cannot be read. Blocks.
 pub fn check_move(config: &Config) -> Result<Vec<String>, ImportError> {
     let is_file = matches!(config.headscale_database, Some(HeadscaleDatabase::File(_)));

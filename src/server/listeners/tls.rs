@@ -1,11 +1,11 @@
 //! TLS of the client port, for deployments without a load balancer that terminates TLS, and the
-//! checks of `configtest` for all configured certificates.
+//! preflight check of all configured certificates.
 
 use std::sync::Arc;
 
-use hydrascale_config::{Config, Notice, RelayCertificate, TlsFiles};
+use hydrascale_config::{Config, RelayCertificate, TlsFiles};
 use hydrascale_net::certificate::{
-    CHECK_INTERVAL, CertificateError, CertificateFiles, CurrentCertificate, overdue_end,
+    CHECK_INTERVAL, CertificateError, CertificateFiles, CurrentCertificate, expiry, overdue_end,
     server_config,
 };
 use hydrascale_net::clock::now;
@@ -103,12 +103,21 @@ pub(crate) fn spawn(
     reload
 }
 
-/// Checks the configured certificates, and returns notices about the certificates that must be
-/// renewed.
+/// End of the validity of a certificate file.
+#[derive(Debug)]
+pub(crate) struct Expiry {
+    /// Setting that names the file.
+    pub(crate) key: &'static str,
+    pub(crate) at: Timestamp,
+    /// True if the certificate should have been renewed by now.
+    pub(crate) is_overdue: bool,
+}
+
+/// Loads the configured certificates, and returns when they expire.
 ///
 /// # Errors
 /// A certificate cannot be used, so that the replica would not start.
-pub fn check_tls(config: &Config) -> Result<Vec<Notice>, CertificateError> {
+pub(crate) fn check_tls(config: &Config) -> Result<Vec<Expiry>, CertificateError> {
     let client = config.tls.as_ref().map(|files| {
         let files = CertificateFiles::new(files.cert_path.clone(), files.key_path.clone());
         ("tls_cert_path", files)
@@ -121,14 +130,13 @@ pub fn check_tls(config: &Config) -> Result<Vec<Notice>, CertificateError> {
         RelayCertificate::SelfSigned => None,
     };
     let provider = aws_lc_rs::default_provider();
-    let mut notices = Vec::new();
+    let mut expiries = Vec::new();
     for (key, mut files) in client.into_iter().chain(relay) {
         let certificate = files.load(&provider)?;
-        if let Some(end) = overdue_end(&certificate.cert, now()) {
-            notices.push(Notice(format!("{key}: the certificate is valid until {end}; renew it")));
-        }
+        let is_overdue = overdue_end(&certificate.cert, now()).is_some();
+        expiries.extend(expiry(&certificate.cert).map(|at| Expiry { key, at, is_overdue }));
     }
-    Ok(notices)
+    Ok(expiries)
 }
 
 #[cfg(test)]
@@ -235,10 +243,7 @@ mod tests {
     fn configtest_names_an_expiring_certificate_and_a_key_that_does_not_fit() {
         let dir = tempfile::tempdir().unwrap();
         let files = files(dir.path());
-        let is_named = |config: &Config| {
-            let notices = check_tls(config).unwrap();
-            notices.iter().any(|notice| notice.0.starts_with("tls_cert_path: "))
-        };
+        let is_named = |config: &Config| check_tls(config).unwrap()[0].is_overdue;
         write_pair(&files, 90);
         assert!(!is_named(&config(&files)));
         write_pair(&files, 4);

@@ -22,6 +22,7 @@ use crate::error::ServeError;
 use crate::listeners::acceptors::Acceptors;
 use crate::listeners::{ClientListeners, capacity, http};
 use crate::metrics::{MetricsSources, metrics_router};
+use crate::preflight::monitor::{self, PreflightMetrics};
 use crate::relay::derp_sources::{self, DerpSourceMetrics};
 use crate::relay::{self, bootstrap_dns, mesh};
 use crate::reload::Reloader;
@@ -34,6 +35,7 @@ pub(super) struct Startup<'a> {
     pub(super) reloader: Reloader,
     pub(super) tasks: JoinSet<()>,
     acceptors: Acceptors,
+    preflight: PreflightMetrics,
     names: Arc<ResolvedNames>,
 }
 
@@ -56,7 +58,7 @@ impl<'a> Startup<'a> {
         let cluster =
             Cluster::new(Arc::new(replica.clone()), machine, replica.id(), replica.incarnation());
         cluster.measure_transfers();
-        crate::additional::check_base_domain(config, &cluster)?;
+        crate::additional::check_base_domain(config, &cluster.state())?;
         let mut reloader = Reloader::new(config.clone());
         let own_config = cluster.own_config().clone();
         reloader.apply(move |config| own_config.set(config.summary()));
@@ -69,7 +71,9 @@ impl<'a> Startup<'a> {
         let names = bootstrap_dns::spawn(config.server_url.host(), &cluster, &mut tasks);
         let acceptors = Acceptors::new(&mut reloader, capacity::connection_limits());
         tasks.spawn(acceptors.watch(cluster.clone()));
-        Ok(Self { config, replica, cluster, reloader, tasks, acceptors, names })
+        let (queue, preflight) = monitor::spawn(reloader.config(), &cluster, &mut tasks);
+        replica.set_preflight_queue(queue);
+        Ok(Self { config, replica, cluster, reloader, tasks, acceptors, preflight, names })
     }
 
     pub(super) fn start_relay(
@@ -110,7 +114,7 @@ impl<'a> Startup<'a> {
         acme: &Acme,
         relay: &RelayHandle,
     ) -> Result<ClientServices, ServeError> {
-        let Self { config, replica, cluster, reloader, tasks, acceptors, names } = self;
+        let Self { config, replica, cluster, reloader, tasks, acceptors, names, .. } = self;
         let keyring = replica.keyring().clone();
         let clients =
             ClientServices::start(reloader, cluster, acceptors, names.clone(), keyring, tasks)?;
@@ -147,6 +151,7 @@ impl<'a> Startup<'a> {
             derp_sources: background.derp_sources.clone(),
             acme: background.acme.metrics.clone(),
             stun: stun.metrics(),
+            preflight: self.preflight.clone(),
             streams: first.streams.clone(),
             grpc: clients.grpc_metrics.clone(),
             http: first.shared.http_metrics.clone(),

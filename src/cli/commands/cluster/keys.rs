@@ -184,7 +184,10 @@ pub(super) fn certificate_lines(report: &ClusterReport) -> String {
                 None => format!("{} not contacted yet", member.name),
             })
             .collect();
-        text = format!("\nCertificates: {}", expiries.join(", "));
+        text = format!("\nInternal certificates: {}", expiries.join(", "));
+    }
+    if let Some(expiry) = report.tls_certificate_expiry {
+        text.push_str(&format!("\nTLS certificate of this replica: until {expiry}"));
     }
     if let Some(line) = authority_step(report) {
         text.push_str(&format!("\nIn progress: {line}"));
@@ -279,7 +282,7 @@ mod tests {
         let status = with_certificates(false);
         assert_eq!(
             certificate_lines(&status),
-            "\nCertificates: b until 2027-01-02, c not contacted yet"
+            "\nInternal certificates: b until 2027-01-02, c not contacted yet"
         );
         assert_eq!(
             sealing_line(&status),

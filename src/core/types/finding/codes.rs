@@ -149,6 +149,11 @@ codes! {
     ConfigRestartRequired = "config_restart_required", Warning, "restart the replica";
     /// A configured value cannot be used.
     ConfigUnusable = "config_unusable", Warning, "correct the file, and check it with `configtest`";
+    /// A running replica would not start again with its current configuration and files.
+    RestartWouldFail = "restart_would_fail", Error,
+        "fix this before the replica restarts, and verify it with `cluster upgrade check`";
+    /// An optional file or setting of a replica is unusable. The replica starts without it.
+    InputUnusable = "input_unusable", Warning, "fix it, or remove the setting";
     /// A replica could not apply its policy file.
     PolicyFileInvalid = "policy_file_invalid", Warning, "correct the file and send SIGHUP";
     /// The policy has characters that can mislead its readers.
@@ -176,6 +181,10 @@ codes! {
     DerpRegionRenumbered = "derp_region_renumbered", Warning, "write the new id in its source";
 
     // Certificates and DNS
+    /// A certificate file expires within a week, or within a quarter of its lifetime if that is less.
+    TlsCertificateExpiring = "tls_certificate_expiring", Warning, "renew it";
+    /// A certificate file has expired, so clients reject it.
+    TlsCertificateExpired = "tls_certificate_expired", Error, "renew it now";
     /// ACME is configured but turned off.
     AcmeDisabled = "acme_disabled", Warning,
         "run `certificate enable`, or remove tls_letsencrypt_hostname";

@@ -1,0 +1,66 @@
+//! Checks of directories and addresses. Only a running replica makes them, because it has the user,
+//! the mounts and the capabilities of the next start. All functions block.
+
+use std::io::{self, ErrorKind};
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::path::{Path, absolute};
+
+use hydrascale_config::{Config, OpenPort};
+use hydrascale_raft::Replica;
+use rustix::fs::{Access, access};
+
+use super::{Preflight, StartProblem};
+use crate::listeners::cannot_listen;
+
+/// Listeners that a replica starts without.
+const OPTIONAL_LISTENERS: [&str; 2] = ["grpc_listen_addr", "tls_letsencrypt_listen"];
+
+pub(super) fn check(next: &Config, running: &Config, cluster_id: &str, found: &mut Preflight) {
+    let data_dir = &next.cluster.data_dir;
+    // The consensus layer watches the directory that is in use.
+    if *data_dir != running.cluster.data_dir
+        && Replica::cluster_of(data_dir).ok().flatten().as_deref() != Some(cluster_id)
+    {
+        found.fail(StartProblem::DataDir(data_dir.clone()));
+    }
+    let socket_dir = next.listeners.unix_socket.with_file_name(".");
+    for (key, path) in [("cluster.data_dir", data_dir.clone()), ("unix_socket", socket_dir)] {
+        if let Err(source) = check_writable(&path) {
+            found.fail(StartProblem::NotWritable { key, path, source });
+        }
+    }
+    let in_use = running.open_ports();
+    for port in next.open_ports().iter().filter(|port| !OPTIONAL_LISTENERS.contains(&port.key)) {
+        if let Err(error) = try_bind(port, &in_use) {
+            found.fail(cannot_listen(port.key, port.address, error));
+        }
+    }
+}
+
+/// Checks that this process can write to a directory, or can create it.
+fn check_writable(dir: &Path) -> io::Result<()> {
+    let full = absolute(dir)?;
+    let existing = full.ancestors().find(|ancestor| ancestor.exists()).unwrap_or(&full);
+    if !existing.is_dir() {
+        return Err(ErrorKind::NotADirectory.into());
+    }
+    Ok(access(existing, Access::WRITE_OK | Access::EXEC_OK)?)
+}
+
+/// For a port that this process holds, only checks that the host has the IP address.
+fn try_bind(port: &OpenPort, in_use: &[OpenPort]) -> io::Result<()> {
+    let mut address = port.address;
+    // The start falls back on IPv4 if the host has no IPv6.
+    if address.ip().is_unspecified() {
+        address.set_ip(Ipv4Addr::UNSPECIFIED.into());
+    }
+    let is_held = in_use.iter().any(|own| own.address.port() == address.port());
+    if is_held {
+        address.set_port(0);
+    }
+    if is_held || port.is_udp {
+        UdpSocket::bind(address).map(drop)
+    } else {
+        TcpListener::bind(address).map(drop)
+    }
+}

@@ -1,0 +1,167 @@
+//! Tests of the preflight check, with real files and a cluster in this process.
+
+use std::fs;
+
+use hydrascale_cluster::testing::{Start as _, Tailnet, op};
+use hydrascale_cluster::{alarm_findings, seal_noise_key};
+use hydrascale_config::Environment;
+use hydrascale_raft::SealingKeys;
+use hydrascale_types::MachinePrivateKey;
+use rcgen::{CertificateParams, KeyPair};
+use tempfile::TempDir;
+use time::{Duration, OffsetDateTime};
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
+
+use super::*;
+
+const CONFIG: &str = "server_url: http://127.0.0.1:8080
+prefixes: {v4: 100.64.0.0/10}
+dns: {magic_dns: false, override_local_dns: false}
+unix_socket: socket
+cluster:
+  data_dir: data
+  replica_name: one
+  peer_advertise_addr: 127.0.0.1:7443
+";
+const TLS: &str = "tls_cert_path: tls.crt\ntls_key_path: tls.key";
+const FAILING_POLICY: &str =
+    r#"{"acls": [], "tests": [{"src": "100.64.0.1", "accept": ["100.64.0.2:22"]}]}"#;
+
+#[tokio::test]
+async fn an_overwritten_sealing_key_raises_an_alarm_until_it_is_restored() {
+    let host = Host::new();
+    let path = host.0.path().join("sealing.key");
+    let id = SealingKeys::add_to_file(&path).unwrap();
+    let original = fs::read_to_string(&path).unwrap();
+    let noise_key = MachinePrivateKey::from_bytes([7; 32]);
+    let sealed = seal_noise_key(&SealingKeys::read(&path).unwrap(), &noise_key).unwrap();
+    let (cluster, _control) = Tailnet::builder().noise_key(sealed).start().await;
+    cluster.finalize_upgrade().await.unwrap();
+    let config = host.configure("  sealing_key_file: sealing.key");
+    let mut tasks = JoinSet::new();
+    let (queue, metrics) = monitor::spawn(config.into(), &cluster, &mut tasks);
+
+    host.write("sealing.key", &SealingKeys::new_line().1);
+    let alarm = wait_for_alarms(&cluster, 1).await.remove(0);
+    assert_eq!(alarm.code, FindingCode::RestartWouldFail);
+    assert!(alarm.problem.contains(&id.to_string()), "{alarm}");
+    assert_eq!(metrics.errors.get(), 1);
+
+    host.write("sealing.key", &original);
+    let (request, reply) = oneshot::channel();
+    queue.send(request).await.unwrap();
+    assert_eq!(reply.await.unwrap().errors, [""; 0]);
+    wait_for_alarms(&cluster, 0).await;
+}
+
+#[tokio::test]
+async fn a_broken_policy_file_prevents_the_start_only_without_a_stored_policy() {
+    let host = Host::new();
+    let config = host.configure("policy: {path: policy.json}");
+    for text in ["", "{", FAILING_POLICY] {
+        host.write("policy.json", text);
+        let (cluster, _control) = Tailnet::builder().start().await;
+        let open = check(&config, &cluster).await;
+        assert!(matches!(open.errors[..], [ServeError::PolicyFile(_)]), "{open:?}");
+
+        cluster.ok(op::set_policy("{}")).await;
+        let protected = check(&config, &cluster).await;
+        assert_eq!(protected.error_lines(), [""; 0]);
+        assert_eq!(codes(&protected), [FindingCode::PolicyFileInvalid]);
+    }
+}
+
+#[tokio::test]
+async fn no_trace_endpoint_prevents_the_start() {
+    let host = Host::new();
+    let (cluster, _control) = Tailnet::builder().start().await;
+    let https = check(&host.configure("otlp: {endpoint: 'https://127.0.0.1:1'}"), &cluster).await;
+    assert!(https.errors.is_empty() && codes(&https).is_empty(), "{https:?}");
+
+    let invalid = check(&host.configure("otlp: {endpoint: 'http://u:hush@a b'}"), &cluster).await;
+    assert_eq!(codes(&invalid), [FindingCode::InputUnusable]);
+    assert!(invalid.errors.is_empty() && !format!("{invalid:?}").contains("hush"), "{invalid:?}");
+}
+
+#[tokio::test]
+async fn a_certificate_file_is_reported_before_and_after_it_expires() {
+    for (days, code) in
+        [(3, FindingCode::TlsCertificateExpiring), (-1, FindingCode::TlsCertificateExpired)]
+    {
+        let host = Host::new();
+        let expiry_s = host.write_certificate(days);
+        let (cluster, _control) = Tailnet::builder().start().await;
+        cluster.finalize_upgrade().await.unwrap();
+        let mut tasks = JoinSet::new();
+        let (_queue, metrics) = monitor::spawn(host.configure(TLS).into(), &cluster, &mut tasks);
+        assert_eq!(wait_for_alarms(&cluster, 1).await[0].code, code);
+        assert_eq!(metrics.certificate_expiry.get(), expiry_s);
+        assert_eq!(cluster.report().tls_certificate_expiry.unwrap().unix_ms(), expiry_s * 1000);
+    }
+}
+
+#[tokio::test]
+async fn an_edit_that_was_never_reloaded_is_checked() {
+    let host = Host::new();
+    let config = host.configure("");
+    let (cluster, _control) = Tailnet::builder().start().await;
+    assert_eq!(check(&config, &cluster).await.error_lines(), [""; 0]);
+    let occupied = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    for (text, expected) in [
+        (format!("{CONFIG}  unknown: 1"), "cluster.unknown"),
+        (format!("{CONFIG}{TLS}"), "tls_cert_path"),
+        (format!("{CONFIG}listen_addr: {}", occupied.local_addr().unwrap()), "cannot listen"),
+        (CONFIG.replace(": data", ": other"), "does not contain the data"),
+        (CONFIG.replace(": socket", ": config.yaml/socket"), "unix_socket"),
+    ] {
+        host.write("config.yaml", &text);
+        let errors = check(&config, &cluster).await.error_lines().join("\n");
+        assert!(errors.contains(expected), "{expected}: {errors}");
+    }
+}
+
+/// Directory with the files of a replica.
+struct Host(TempDir);
+
+impl Host {
+    fn new() -> Self {
+        Self(tempfile::tempdir().unwrap())
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.0.path().join(name), text).unwrap();
+    }
+
+    fn configure(&self, lines: &str) -> Config {
+        self.write("config.yaml", &format!("{CONFIG}{lines}"));
+        Config::load(&Environment::default(), Some(&self.0.path().join("config.yaml"))).unwrap()
+    }
+
+    /// Writes a certificate that expires in `days`, and returns that time in Unix seconds.
+    fn write_certificate(&self, days: i64) -> i64 {
+        let key = KeyPair::generate().unwrap();
+        let expiry = OffsetDateTime::now_utc() + Duration::days(days);
+        let mut params = CertificateParams::new(vec!["hs.example.org".to_owned()]).unwrap();
+        params.not_after = expiry;
+        self.write("tls.crt", &params.self_signed(&key).unwrap().pem());
+        self.write("tls.key", &key.serialize_pem());
+        expiry.unix_timestamp()
+    }
+}
+
+async fn check(config: &Config, cluster: &Cluster) -> Preflight {
+    Box::pin(preflight(config, Subject::Running(cluster.clone()))).await
+}
+
+fn codes(found: &Preflight) -> Vec<FindingCode> {
+    found.warnings.iter().map(|warning| warning.code).collect()
+}
+
+async fn wait_for_alarms(cluster: &Cluster, count: usize) -> Vec<Finding> {
+    let mut changes = cluster.subscribe();
+    while cluster.state().alarms().count() != count {
+        changes.recv().await.unwrap();
+    }
+    alarm_findings(&cluster.state()).collect()
+}
