@@ -11,8 +11,8 @@ use utoipa::ToSchema;
 
 use crate::Method::{Delete, Get, Post};
 use crate::Permission::{Operate, Read, Write};
-use crate::parameter::Kind::{Id, Text};
-use crate::parameter::path;
+use crate::parameter::Kind::{Flag, Id, Text};
+use crate::parameter::{path, query};
 use crate::schema::Time;
 use crate::{Empty, Endpoint, File, NoBody};
 
@@ -24,6 +24,10 @@ pub use self::status::{
 pub const GET_CLUSTER_STATUS: Endpoint<NoBody, ClusterReport> =
     Endpoint::v1(Get, "/cluster/status", Read(Cluster), "cluster.status")
         .openapi("getClusterStatus", "Show the status; needs no leader")
+        .parameters(&[
+            query("preflight", Flag, "Check now whether the replicas would start again."),
+            query("replica", Id, "Replica that is to be restarted; by default any."),
+        ])
         .without_leader();
 
 pub const GET_CLUSTER_HISTORY: Endpoint<NoBody, ClusterHistory> =

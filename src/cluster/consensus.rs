@@ -7,9 +7,10 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
+use hydrascale_proto::raft::v1::PreflightReply;
 use hydrascale_raft::{
-    Acknowledgements, BackupError, JoinTokenStatus, KeyId, Lineage, Outage, Repair, SealingKeys,
-    Status,
+    Acknowledgements, BackupError, JoinTokenStatus, KeyId, Lineage, Outage, PreflightError, Repair,
+    SealingKeys, Status,
 };
 use hydrascale_types::{ReplicaId, Timestamp};
 
@@ -78,6 +79,19 @@ pub trait Consensus: Send + Sync + 'static {
     /// Returns the damage that this replica has found in its store.
     fn damage(&self) -> Option<&str> {
         None
+    }
+
+    /// Returns the repair that is in progress.
+    fn running_repair(&self) -> Option<Repair> {
+        None
+    }
+
+    /// Asks a member, which may be this replica, whether it would start again.
+    fn preflight(
+        &self,
+        _member: ReplicaId,
+    ) -> BoxFuture<'_, Result<PreflightReply, PreflightError>> {
+        Box::pin(async { Ok(PreflightReply::default()) })
     }
 
     /// Returns the newest automatic repairs, the oldest first.

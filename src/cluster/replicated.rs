@@ -7,9 +7,10 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
 use hydrascale_config::telemetry::traceparent;
+use hydrascale_proto::raft::v1::PreflightReply;
 use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_raft::{
-    Acknowledgements, AdminError, JoinTokenStatus, KeyId, Lineage, Outage,
+    Acknowledgements, AdminError, JoinTokenStatus, KeyId, Lineage, Outage, PreflightError,
     ProposeError as RaftProposeError, Repair, Replica, SealingKeys, Status,
 };
 use hydrascale_runtime::chain;
@@ -132,6 +133,17 @@ impl Consensus for Replica {
 
     fn damage(&self) -> Option<&str> {
         Self::damage(self)
+    }
+
+    fn running_repair(&self) -> Option<Repair> {
+        Self::running_repair(self)
+    }
+
+    fn preflight(
+        &self,
+        member: ReplicaId,
+    ) -> BoxFuture<'_, Result<PreflightReply, PreflightError>> {
+        Self::preflight(self, member).boxed()
     }
 
     fn repairs(&self) -> Vec<Repair> {

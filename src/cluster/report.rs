@@ -23,8 +23,9 @@ use self::alarms::alarm_findings;
 use self::config::Configs;
 use super::handle::Cluster;
 use crate::lifecycle::members::replicas_in_maintenance;
+use crate::lifecycle::restart::pending_outages;
 use crate::lifecycle::stopping::count_home_nodes;
-use crate::lifecycle::upgrade::upgrade_status;
+use crate::lifecycle::upgrade::{add_obstacles, upgrade_status};
 
 /// Maximum number of warnings about names of nodes; the next ones appear when these are renamed.
 const NAME_WARNINGS_MAX: usize = 10;
@@ -68,6 +69,8 @@ impl Cluster {
             report.add_findings(configs.not_in_force(in_force));
         }
         report.add_findings(self.relay_warnings().get().iter().cloned());
+        let outages = pending_outages(&report, state, self.inner.consensus.running_repair());
+        add_obstacles(&mut report.upgrade, outages);
         report.busiest_tailnets = self.busiest_tailnets();
         report.tls_certificate_expiry = *self.tls_certificate_expiry().get();
         report.notices = configs.notices();

@@ -130,6 +130,9 @@ pub struct UpgradeStatus {
     pub safe: bool,
     /// Reasons why not, one sentence each.
     pub waits_for: Vec<String>,
+    /// Warnings of the replicas' preflight checks; `None` if these were not requested.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub preflight_warnings: Option<Vec<String>>,
     /// Names of replicas that support a lower feature level than others.
     pub behind: Vec<String>,
     /// Names of replicas that require a manual raise of the feature level.

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use hydrascale_api_types::cluster::{ClusterHistory, ClusterReport};
+use hydrascale_api_types::cluster::{ClusterHistory, ClusterReport, UpgradeStatus};
 use hydrascale_cluster::{Cluster, ProposeError};
 use hydrascale_config::{OidcConfig, PolicyMode};
 use hydrascale_maps::map_stream::MapStreams;
@@ -111,6 +111,10 @@ impl Call {
     /// Returns the cluster status with all findings.
     pub(crate) async fn report(&self) -> ClusterReport {
         crate::cluster_report(&self.api.cluster, &self.api.streams).await
+    }
+
+    pub(crate) async fn check_restart(&self, replica: Option<ReplicaId>) -> UpgradeStatus {
+        self.api.cluster.check_restart(replica).await
     }
 
     /// Returns the findings about DNS profiles.

@@ -17,6 +17,7 @@ use hydrascale_api_types::cluster::{
 use hydrascale_api_types::{Empty, NoBody};
 use hydrascale_cluster::Cluster;
 use hydrascale_maps::map_stream::MapStreams;
+use hydrascale_types::ReplicaId;
 
 use super::dns;
 use crate::blocking::run_blocking;
@@ -57,7 +58,12 @@ pub(crate) fn routes() -> Routes {
 
 /// Returns the cluster status as known by this replica, which need not be the leader.
 async fn status(call: Call, _: Path<0>, _: NoBody) -> ApiResult<ClusterReport> {
-    Ok(call.report().await)
+    if !call.params()?.flag("preflight")? {
+        return Ok(call.report().await);
+    }
+    let replica = call.params()?.id("replica")?.map(ReplicaId);
+    let upgrade = call.check_restart(replica).await;
+    Ok(ClusterReport { upgrade, ..call.report().await })
 }
 
 /// Returns [`Cluster::report`], with the findings that need netmaps or the parsed policy.

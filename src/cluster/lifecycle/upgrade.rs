@@ -25,11 +25,19 @@ pub(crate) fn upgrade_status(status: &Status<MemberReport>) -> UpgradeStatus {
         supported_level: supported.filter(|_| all_known),
         safe: waits_for.is_empty(),
         waits_for,
+        preflight_warnings: None,
         behind: names(status.members.iter().filter(behind)),
         manual_upgrade: names(status.members.iter().filter(|member| member.status.manual_upgrade)),
         next: String::new(),
     };
     UpgradeStatus { next: next(&upgrade), ..upgrade }
+}
+
+/// Adds reasons against a restart that the status does not show.
+pub(crate) fn add_obstacles(upgrade: &mut UpgradeStatus, obstacles: Vec<String>) {
+    upgrade.waits_for.extend(obstacles);
+    upgrade.safe = upgrade.waits_for.is_empty();
+    upgrade.next = next(upgrade);
 }
 
 fn phase(status: &Status<MemberReport>, supported: Option<u32>) -> UpgradePhase {

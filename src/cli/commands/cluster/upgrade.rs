@@ -1,15 +1,23 @@
 //! `cluster upgrade`, which shows the progress of an upgrade, checks if a replica can be restarted,
 //! and finalizes the upgrade, which cannot be undone.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::bail;
 use clap::{Args, Subcommand};
 use hydrascale_admin::Levels;
-use hydrascale_api_types::cluster::{ClusterReport, FINALIZE_UPGRADE, UpgradeStatus};
+use hydrascale_api_types::cluster::{
+    ClusterReport, FINALIZE_UPGRADE, GET_CLUSTER_STATUS, UpgradeStatus,
+};
+use hydrascale_types::ReplicaId;
 
-use super::follow::{follow, parse_wait, status};
+use super::follow::{find, follow, parse_wait, status};
 use crate::context::Context;
+
+/// Time that the replicas may take for their preflight checks.
+const PREFLIGHT_TIMEOUT: Duration = Duration::from_secs(15);
+/// Pause before the preflight checks are repeated.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The `cluster upgrade` commands.
 #[derive(Debug, Subcommand)]
@@ -25,9 +33,14 @@ pub enum UpgradeCommand {
 /// Arguments of `cluster upgrade check`.
 #[derive(Debug, Args)]
 pub struct CheckArgs {
+    /// Id or name of the replica to restart [default: check all replicas]
+    replica: Option<String>,
     /// Time to wait until a restart is safe, such as 2m
     #[arg(long, default_value = "0s", value_parser = parse_wait)]
     wait: Duration,
+    /// Print the reasons against a restart as warnings, and exit with 0
+    #[arg(long)]
+    warn_only: bool,
 }
 
 pub(super) async fn run(
@@ -46,15 +59,60 @@ pub(super) async fn run(
 }
 
 async fn check(args: CheckArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let obstacles = |report: &ClusterReport| report.upgrade.waits_for.join("; ");
-    follow(context, args.wait, |report| Some(obstacles(report)).filter(|text| !text.is_empty()))
-        .await?;
-    let report = status(context).await?;
-    if !report.upgrade.safe {
-        bail!("do not restart a replica now: {}", obstacles(&report));
+    let member = match &args.replica {
+        Some(wanted) => Some(find(context, wanted).await?),
+        None => None,
+    };
+    let upgrade =
+        wait_until_safe(context, member.as_ref().map(|member| member.id), args.wait).await?;
+    if upgrade.preflight_warnings.is_none() {
+        context.out.note(
+            "warning: the server's version has no preflight check; run the new version's \
+             `configtest` on the host before you restart it",
+        );
     }
-    let safe = "One replica may be restarted now";
-    context.out.result(safe, &report.upgrade)
+    for warning in upgrade.preflight_warnings.iter().flatten() {
+        context.out.note(&format!("warning: {warning}"));
+    }
+    if upgrade.safe {
+        let subject =
+            member.map_or_else(|| "One replica".to_owned(), |member| member.capitalized_label());
+        return context.out.result(&format!("{subject} may be restarted now"), &upgrade);
+    }
+    let obstacles = upgrade.waits_for.join("; ");
+    if !args.warn_only {
+        bail!("do not restart a replica now: {obstacles}");
+    }
+    context.out.note(&format!("warning: {obstacles}"));
+    context.out.result("A restart is not safe; ignored because of --warn-only", &upgrade)
+}
+
+/// Returns the first result that allows the restart, or the last one after `wait`.
+async fn wait_until_safe(
+    context: &mut Context<'_, '_>,
+    replica: Option<ReplicaId>,
+    wait: Duration,
+) -> anyhow::Result<UpgradeStatus> {
+    let begin = Instant::now();
+    let obstacles = |report: &ClusterReport| {
+        Some(report.upgrade.waits_for.join("; ")).filter(|text| !text.is_empty())
+    };
+    let mut printed: Option<String> = None;
+    loop {
+        // The status is cheap, so the replicas read their files only after it allows the restart.
+        follow(context, wait.saturating_sub(begin.elapsed()), obstacles).await?;
+        let call =
+            GET_CLUSTER_STATUS.call([]).query("preflight", true).optional_query("replica", replica);
+        let report = context.api()?.waiting_longer(PREFLIGHT_TIMEOUT).call(call).await?;
+        if report.upgrade.safe || begin.elapsed() >= wait {
+            return Ok(report.upgrade);
+        }
+        if let Some(line) = obstacles(&report).filter(|line| printed.as_ref() != Some(line)) {
+            context.out.note(&line);
+            printed = Some(line);
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
 }
 
 async fn finalize(context: &mut Context<'_, '_>) -> anyhow::Result<()> {

@@ -1,0 +1,147 @@
+//! Check before a restart: the cluster must keep its quorum, and the replica must start again.
+
+use futures::future::join_all;
+use hydrascale_api_types::cluster::{ClusterReport, UpgradeStatus};
+use hydrascale_proto::raft::v1::PreflightReply;
+use hydrascale_raft::{MemberStatus, PreflightError, Repair};
+use hydrascale_state::State;
+use hydrascale_types::ReplicaId;
+
+use super::upgrade::add_obstacles;
+use crate::handle::Cluster;
+
+impl Cluster {
+    /// Returns the upgrade status with fresh preflight results for `replica`, or for all members.
+    pub async fn check_restart(&self, replica: Option<ReplicaId>) -> UpgradeStatus {
+        let members = self.status().members;
+        let mut verdict = Verdict::default();
+        if let Some(id) = replica.filter(|id| members.iter().all(|member| member.id != *id)) {
+            verdict.obstacles.push(format!("replica {id} is not a member"));
+        }
+        // The other members are asked too, because a damaged one is about to leave the quorum.
+        let (healthy, failing): (Vec<_>, Vec<_>) = members.into_iter().partition(is_healthy);
+        let checks: Vec<_> =
+            healthy.iter().map(|member| self.inner.consensus.preflight(member.id)).collect();
+        let results = join_all(checks).await;
+        for (member, result) in healthy.iter().zip(results) {
+            verdict.add(member, replica.is_none_or(|id| id == member.id), result);
+        }
+        let mut upgrade = self.report().upgrade;
+        if upgrade.safe {
+            let recovered =
+                failing.iter().map(|member| format!("{} has only just recovered", label(member)));
+            verdict.obstacles.extend(recovered);
+        }
+        add_obstacles(&mut upgrade, verdict.obstacles);
+        UpgradeStatus { preflight_warnings: Some(verdict.warnings), ..upgrade }
+    }
+}
+
+/// Describes the members that may still look healthy, but are about to leave the quorum.
+pub(crate) fn pending_outages(
+    report: &ClusterReport,
+    state: &State,
+    repair: Option<Repair>,
+) -> Vec<String> {
+    let repairing = repair
+        .map(|repair| format!("replica {} ({}) is being repaired", repair.replica, repair.name));
+    report
+        .status
+        .members
+        .iter()
+        .map(|member| &member.status)
+        .filter(|member| {
+            member.reachable && state.replica(member.id).is_some_and(|replica| replica.stopping)
+        })
+        .map(|member| format!("{} is stopping", label(member)))
+        .chain(repairing)
+        .collect()
+}
+
+/// Combined results of the members' checks.
+#[derive(Debug, Default)]
+struct Verdict {
+    obstacles: Vec<String>,
+    warnings: Vec<String>,
+}
+
+impl Verdict {
+    fn add(
+        &mut self,
+        member: &MemberStatus,
+        will_restart: bool,
+        result: Result<PreflightReply, PreflightError>,
+    ) {
+        let label = label(member);
+        if result.as_ref().is_ok_and(|reply| reply.needs_repair) {
+            self.obstacles.push(format!("{label} has a damaged store and needs a repair"));
+        }
+        if !will_restart {
+            return;
+        }
+        match result {
+            Ok(PreflightReply { errors, warnings, .. }) => {
+                self.obstacles
+                    .extend(errors.iter().map(|error| format!("{label} would not start: {error}")));
+                self.warnings.extend(warnings.iter().map(|warning| format!("{label}: {warning}")));
+            }
+            Err(error @ PreflightError::Unsupported) => self.warnings.push(format!(
+                "{label} was not checked: {error}; run the new version's `configtest` on its host"
+            )),
+            Err(error @ (PreflightError::TimedOut | PreflightError::Failed(_))) => {
+                self.obstacles.push(format!("{label} could not be checked: {error}"));
+            }
+        }
+    }
+}
+
+fn is_healthy(member: &MemberStatus) -> bool {
+    member.reachable && member.fault.is_none()
+}
+
+fn label(member: &MemberStatus) -> String {
+    format!("replica {} ({})", member.id, member.name)
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_raft::RepairKind;
+    use hydrascale_types::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn a_repair_in_progress_blocks_a_restart() {
+        let repair = Repair {
+            number: 1,
+            kind: RepairKind::Takeover,
+            replica: ReplicaId(2),
+            name: "b".to_owned(),
+            with: ReplicaId(4),
+            begun_at: Timestamp::from_unix_ms(0),
+        };
+        let mut upgrade = UpgradeStatus { safe: true, ..UpgradeStatus::default() };
+        let outages = pending_outages(&ClusterReport::default(), &State::default(), Some(repair));
+        add_obstacles(&mut upgrade, outages);
+        assert!(!upgrade.safe);
+        assert_eq!(upgrade.waits_for, ["replica 2 (b) is being repaired"]);
+    }
+
+    #[test]
+    fn an_error_blocks_only_its_own_replica_and_an_old_version_only_warns() {
+        let broken =
+            PreflightReply { errors: vec!["no key".to_owned()], ..PreflightReply::default() };
+        let damaged = PreflightReply { needs_repair: true, ..PreflightReply::default() };
+        for (result, will_restart, expected) in [
+            (Ok(broken.clone()), true, (1, 0)),
+            (Ok(broken), false, (0, 0)),
+            (Ok(damaged), false, (1, 0)),
+            (Err(PreflightError::TimedOut), true, (1, 0)),
+            (Err(PreflightError::Unsupported), true, (0, 1)),
+        ] {
+            let mut verdict = Verdict::default();
+            verdict.add(&MemberStatus::default(), will_restart, result);
+            assert_eq!((verdict.obstacles.len(), verdict.warnings.len()), expected, "{verdict:?}");
+        }
+    }
+}
