@@ -21,6 +21,7 @@ mod mixed;
 mod one_cluster;
 mod policy;
 mod predecessor;
+mod preflight;
 mod proxies;
 mod quorum;
 mod regions;
@@ -60,6 +61,7 @@ fn main() -> ExitCode {
         one_cluster::group(),
         policy::group(),
         predecessor::group(),
+        preflight::group(),
         proxies::group(),
         quorum::group(),
         regions::group(),

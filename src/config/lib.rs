@@ -13,6 +13,7 @@ mod duration;
 mod editor;
 mod error;
 mod file;
+mod inputs;
 mod migrate;
 mod ports;
 mod reader;

@@ -15,6 +15,7 @@ use super::compat::newer_name;
 use super::duration::parse_go_duration;
 use super::error::{ConfigError, ConfigErrors, Notice, Origin};
 use super::file::{Environment, Source};
+use super::inputs::is_input;
 use super::tree::{Tree, Value};
 use super::values::{Values, has_credentials, is_secret, to_json};
 
@@ -241,6 +242,7 @@ impl<'a> Reader<'a> {
 
     /// Reads a path; a relative one is relative to the directory of the configuration file.
     pub(super) fn path(&mut self, key: &str) -> Option<PathBuf> {
+        debug_assert!(is_input(key), "the key of a path must end in _file, _path or _dir: {key}");
         let text = self.string(key)?;
         Some(self.resolve(Path::new(&text)))
     }
@@ -307,7 +309,18 @@ impl<'a> Reader<'a> {
                 by_key.insert(newer.unwrap_or(key).to_owned(), to_json(&setting.value));
             }
         }
-        Values { environment: self.environment.clone(), source: self.source.clone(), by_key }
+        let input_keys = self
+            .known
+            .iter()
+            .filter(|key| is_input(key) && !self.is_group(key) && newer_name(key).is_none())
+            .cloned()
+            .collect();
+        Values {
+            environment: self.environment.clone(),
+            source: self.source.clone(),
+            by_key,
+            input_keys,
+        }
     }
 
     /// Returns true if there are known keys below `key`.

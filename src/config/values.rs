@@ -27,6 +27,8 @@ pub(super) struct Values {
     pub(super) source: Source,
     /// Values of the known keys that are set, under their current names. Scalars are text.
     pub(super) by_key: BTreeMap<String, Json>,
+    /// See [`Config::input_keys`](super::Config::input_keys).
+    pub(super) input_keys: Vec<String>,
 }
 
 impl Values {
