@@ -14,7 +14,7 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::{Outage, Scope, Status};
 use hydrascale_state::{MapStreamNo, State};
 use hydrascale_types::{Finding, NodeId, ReplicaId, Timestamp};
-use tokio::sync::{Semaphore, broadcast};
+use tokio::sync::{Semaphore, broadcast, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -39,6 +39,7 @@ use crate::report::history::History;
 use crate::report::join_settings::JoinSettings;
 use crate::secrets::hash_queue::HashQueue;
 use crate::secrets::key_uses::KeyUses;
+use crate::secrets::sealing::KeyReloadReply;
 
 /// Maximum number of an additional tailnet's reads in the queue that all tailnets share: an eighth of
 /// that queue. Further ones wait.
@@ -86,6 +87,7 @@ pub(super) struct ThisReplica {
     path_links: Arc<PathLinks>,
     pub(super) has_acme_settings: AtomicBool,
     pub(super) join_settings: OnceLock<JoinSettings>,
+    pub(super) key_reloads: OnceLock<mpsc::Sender<KeyReloadReply>>,
     own_config: Reloadable<pb::ConfigSummary>,
     relay_warnings: Reloadable<Vec<Finding>>,
     tls_certificate_expiry: Reloadable<Option<Timestamp>>,
@@ -146,6 +148,7 @@ impl Cluster {
             history: Arc::new(History::new()),
             has_acme_settings: AtomicBool::new(false),
             join_settings: OnceLock::new(),
+            key_reloads: OnceLock::new(),
             own_config: Reloadable::default(),
             relay_warnings: Reloadable::default(),
             tls_certificate_expiry: Reloadable::default(),

@@ -144,6 +144,36 @@ async fn a_replica_with_a_state_from_before_a_rotation_restarts_without_the_old_
     assert!(ended.now_or_never().is_none());
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_last_replica_with_the_key_in_memory_reseals_with_the_vote_of_one_without_it() {
+    let (old, new) = (KeyFile::new(), KeyFile::new());
+    let lost = old.current().unwrap();
+    let mut cluster = TestCluster::three().await;
+    give_to_all(&cluster, &old, lost).await;
+    cluster.replicas[0].replica().reseal_authority(Some(lost)).await.unwrap();
+    cluster.until_all("the seal", |now: &Status| now.sealing_key == Some(lost)).await;
+
+    cluster.replicas[2].kill().await;
+    cluster.replicas[1].kill().await;
+    cluster.replicas[0].config.keyring.replace(new.read().retaining(&old.read(), &[lost]));
+    cluster.replicas[1].config.keyring = Keyring::new(new.read());
+    cluster.replicas[1].start().await;
+
+    let survivor = cluster.replicas[0].replica();
+    let mut status = survivor.status();
+    let reseal = async || survivor.reseal_authority(survivor.plan_sealing(true).await?).await;
+    let retrying = async {
+        // The last probes of the stopped replicas count for a moment.
+        while reseal().await.is_err() {
+            status.changed().await.unwrap();
+        }
+    };
+    timeout(TIMEOUT, Box::pin(retrying)).await.unwrap();
+    let key = new.current();
+    cluster.replicas[1].until("the new seal", |now: &Status| now.sealing_key == key).await;
+    assert!(cluster.replicas[1].replica().fatal().now_or_never().is_none());
+}
+
 /// Gives the key file to every replica and waits until all of them know it.
 async fn give_to_all(cluster: &TestCluster, file: &KeyFile, key: KeyId) {
     for replica in &cluster.replicas {

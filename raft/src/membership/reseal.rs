@@ -34,12 +34,28 @@ impl Core {
     /// and the secrets sealed with another key by now, so it first confirms with a leader that it
     /// is up to date.
     pub(super) async fn end_without_key(&self) {
-        if self.check_seal().is_ok() || self.read_index().await.is_err() {
+        if self.check_seal().is_ok() || self.awaits_reseal() || self.read_index().await.is_err() {
+            return;
+        }
+        self.probe_all(&self.others(), self.timing.answer()).await;
+        // A reseal may have finished during the probes.
+        if self.awaits_reseal() || self.read_index().await.is_err() {
             return;
         }
         if let Err(error) = self.check_seal() {
             self.fatal.report(Fatal::Sealed(error));
         }
+    }
+
+    /// Returns true if another replica can reseal the secrets under this replica's key. That may
+    /// need this replica's vote.
+    fn awaits_reseal(&self) -> bool {
+        let own = self.config.keyring.keys().current();
+        let active = self.sealing_key();
+        self.others().into_iter().filter_map(|id| self.probes.last(id)).any(|answer| {
+            let keys = &answer.sealing_keys;
+            keys.first().copied() == own && active.is_some_and(|key| keys.contains(&key))
+        })
     }
 
     fn check_seal(&self) -> Result<(), UnsealError> {
@@ -90,7 +106,7 @@ impl Core {
         }
         Err(refused(format!(
             "{}; every replica must have key {key}: add it to the file named in \
-             cluster.sealing_key_file and send SIGHUP or restart, or remove the replica",
+             cluster.sealing_key_file and send SIGHUP, or remove the replica",
             without.join(", ")
         )))
     }
@@ -101,6 +117,8 @@ impl Core {
         let within = self.timing.reachable_within();
         let fresh = answer.filter(|last| now().saturating_duration_since(last.at) <= within);
         match fresh {
+            // The active key is lost, so a stopped replica cannot return before the reseal.
+            None if self.config.keyring.keys().has_retained() => None,
             None => Some("does not respond"),
             Some(answer) => (!answer.sealing_keys.contains(&key)).then_some("does not have it"),
         }

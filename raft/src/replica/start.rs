@@ -138,7 +138,7 @@ fn check_seal(config: &ReplicaConfig, storage: &Storage) {
     let cluster = records.cluster();
     if let Some(Err(error)) = cluster.map(|cluster| keys.check(&cluster.ca_private_key)) {
         tracing::warn!(%error, "sealing key missing; replica stops unless the cluster uses another \
-            key by now");
+            key by now, or waits for `cluster rotate-sealing-key`");
     }
 }
 

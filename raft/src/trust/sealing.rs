@@ -50,6 +50,8 @@ fn id_of(key: &[u8; KEY_BYTES]) -> KeyId {
 #[derive(Default)]
 pub struct SealingKeys {
     keys: Vec<(KeyId, Zeroizing<[u8; KEY_BYTES]>)>,
+    /// Keys that are no longer in the file, but still seal a secret.
+    retained: Vec<(KeyId, Zeroizing<[u8; KEY_BYTES]>)>,
 }
 
 impl fmt::Debug for SealingKeys {
@@ -61,12 +63,27 @@ impl fmt::Debug for SealingKeys {
 impl SealingKeys {
     /// Returns the id of the first key; `None` without a key file.
     pub fn current(&self) -> Option<KeyId> {
-        self.ids().next()
+        self.keys.first().map(|(id, _)| *id)
     }
 
-    /// Returns all key ids in the order of the file.
+    /// Returns all key ids in the order of the file, and then those of the retained keys.
     pub fn ids(&self) -> impl Iterator<Item = KeyId> + '_ {
-        self.keys.iter().map(|(id, _)| *id)
+        self.all().map(|(id, _)| *id)
+    }
+
+    /// Returns the keys of this file, and retains those of `previous` that are `in_use` but not in
+    /// the file. The secrets can then be resealed after the file was overwritten.
+    #[must_use]
+    pub fn retaining(&self, previous: &Self, in_use: &[KeyId]) -> Self {
+        let is_lost =
+            |id: &KeyId| in_use.contains(id) && self.keys.iter().all(|(own, _)| own != id);
+        let retained = previous.all().filter(|(id, _)| is_lost(id)).cloned().collect();
+        Self { keys: self.keys.clone(), retained }
+    }
+
+    /// Returns true if a key exists only in memory, so that a restart would lose it.
+    pub const fn has_retained(&self) -> bool {
+        !self.retained.is_empty()
     }
 
     /// Encodes all key ids for a message.
@@ -148,8 +165,12 @@ impl SealingKeys {
         Some(Zeroizing::new(blake3::derive_key(purpose, &material)))
     }
 
+    fn all(&self) -> impl Iterator<Item = &(KeyId, Zeroizing<[u8; KEY_BYTES]>)> {
+        self.keys.iter().chain(&self.retained)
+    }
+
     fn key(&self, id: KeyId) -> Result<XChaCha20Poly1305, UnsealError> {
-        let mut keys = self.keys.iter();
+        let mut keys = self.all();
         let (_, key) =
             keys.find(|(known, _)| *known == id).ok_or(UnsealError::MissingKey { id })?;
         Ok(XChaCha20Poly1305::new((&**key).into()))
@@ -163,7 +184,8 @@ pub enum UnsealError {
     #[error(
         "sealing key {id} is missing: the cluster's secrets are sealed under it; copy it from \
          another replica into the file that cluster.sealing_key_file names, then restart this \
-         replica"
+         replica; if no file has it, keep the other replicas running and reseal with `cluster \
+         rotate-sealing-key`"
     )]
     MissingKey {
         /// Id of the missing key.

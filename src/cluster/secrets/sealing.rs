@@ -13,6 +13,7 @@ use hydrascale_proto::state::v1::{RefusalCode, ResealNoiseKey};
 use hydrascale_raft::{KeyId, SealingKeys, UnsealError, sealed_under};
 use hydrascale_state::State;
 use hydrascale_types::MachinePrivateKey;
+use tokio::sync::{mpsc, oneshot};
 
 use super::noise_key::key_of_tailnet;
 use crate::consensus::SealingPlan;
@@ -21,6 +22,9 @@ use crate::handle::Cluster;
 
 /// Context string that binds a sealed Noise key to its use.
 const NOISE_KEY: &str = "hydrascale noise private key";
+
+/// Channel for the result of reloading the sealing keys; an error is its message.
+pub(crate) type KeyReloadReply = oneshot::Sender<Result<(), String>>;
 
 /// Seals a new tailnet's Noise key under the first of `keys`, if there is one, and returns the
 /// result.
@@ -65,18 +69,52 @@ impl Cluster {
         self.inner.consensus.sealing_keys()
     }
 
+    /// Returns the requests to reload the sealing keys, which the caller must answer. Only the first
+    /// caller receives any.
+    pub fn key_reload_requests(&self) -> mpsc::Receiver<KeyReloadReply> {
+        let (sender, requests) = mpsc::channel(1);
+        let _ = self.inner.replica.key_reloads.set(sender);
+        requests
+    }
+
     /// Seals the cluster's secrets under the first key of this replica's key file, or unseals them;
     /// returns that key. Idempotent: secrets already in the requested form are not changed.
     ///
     /// # Errors
     /// As [`Self::propose`]; refused while a member does not have the key.
     pub async fn rotate_sealing_key(&self, seal: bool) -> Result<Option<KeyId>, ProposeError> {
+        if seal {
+            self.reload_sealing_keys().await?;
+        }
         let plan = self.inner.consensus.plan_sealing(seal).await?;
         self.reseal_noise_key(&plan).await?;
         // Last, because the status shows the seal of this key.
         self.inner.consensus.reseal_authority(plan.key).await?;
         tracing::info!(key = ?plan.key, "secrets resealed");
         Ok(plan.key)
+    }
+
+    /// Reads the keys again, so that a rotation never ends on a key that the next start will lack.
+    async fn reload_sealing_keys(&self) -> Result<(), ProposeError> {
+        let Some(requests) = self.inner.replica.key_reloads.get() else {
+            return Ok(());
+        };
+        let (reply, result) = oneshot::channel();
+        // A failure drops the reply, which is reported below.
+        let _ = requests.send(reply).await;
+        match result.await {
+            Ok(Ok(())) => Ok(()),
+            Ok(Err(error)) => Err(ProposeError::refused(
+                RefusalCode::Precondition,
+                format!(
+                    "{error}; do not restart any replica: install the same key file on all of them \
+                     (`hydrascale generate sealing-key` creates a new one), send SIGHUP, and try again"
+                ),
+            )),
+            Err(_) => {
+                Err(ProposeError::Unavailable { reason: "the replica is stopping".to_owned() })
+            }
+        }
     }
 
     async fn reseal_noise_key(&self, plan: &SealingPlan) -> Result<(), ProposeError> {

@@ -42,7 +42,8 @@ fn resealed_message(key: Option<KeyId>) -> String {
     };
     format!(
         "The secrets are {seal}. Do not remove {others} until `cluster status` shows every \
-         replica up to date, and then keep a copy: earlier backups may need them"
+         replica up to date, and then keep a copy: earlier backups may need them. If the old key \
+         is lost, run `backup create` now"
     )
 }
 
