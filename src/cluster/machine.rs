@@ -21,6 +21,7 @@ use tokio::sync::{broadcast, watch};
 
 use super::backup::trigger::needs_backup;
 use super::proposals::transfer::TransferMeter;
+use super::secrets::new_keys::NewKeys;
 use super::view::{Applied, AppliedChange, CHANGES_KEPT, View};
 
 /// Number of rows that are passed between the two threads of a load at once.
@@ -43,6 +44,7 @@ pub struct Machine {
     applied: watch::Sender<u64>,
     index_to_back_up: AtomicU64,
     pub(super) transfers: Mutex<Option<TransferMeter>>,
+    new_keys: Option<NewKeys>,
 }
 
 #[derive(Default)]
@@ -71,7 +73,14 @@ impl Machine {
             applied,
             index_to_back_up: AtomicU64::new(0),
             transfers: Mutex::default(),
+            new_keys: None,
         }
+    }
+
+    /// Sets the keys that a restore or a recovery uses if it cannot unseal the stored ones.
+    #[must_use]
+    pub fn with_new_keys(self, new_keys: Option<NewKeys>) -> Self {
+        Self { new_keys, ..self }
     }
 
     /// Returns the newest published state of the first tailnet.
@@ -227,7 +236,13 @@ impl StateMachine for Machine {
     }
 
     fn prepare_new_cluster(&self, lost: Duration) -> Vec<RowWrite> {
-        self.tailnets().prepare_new_cluster(lost)
+        let mut tailnets = Tailnets::clone(&self.tailnets());
+        let mut writes = Vec::new();
+        if let Some(new_keys) = &self.new_keys {
+            writes.extend(new_keys.install(&mut tailnets));
+        }
+        writes.extend(tailnets.prepare_new_cluster(lost));
+        writes
     }
 
     fn stops_join_token(&self, id: &str) -> bool {

@@ -21,6 +21,7 @@ use tokio::runtime::Handle;
 pub(crate) use self::source::Source;
 use super::args::DrillArgs;
 use super::data_owner::check_data_owner;
+use super::new_keys::{NewKeysArgs, print_instructions};
 use super::sealing::check_sealing_key;
 
 #[derive(Debug, Subcommand)]
@@ -61,6 +62,8 @@ pub(super) struct RestoreArgs {
     data_dir: Option<PathBuf>,
     #[command(flatten)]
     drill: DrillArgs,
+    #[command(flatten)]
+    new_keys: NewKeysArgs,
 }
 
 pub(super) async fn run(
@@ -144,14 +147,17 @@ async fn restore(args: RestoreArgs, context: &mut Context<'_, '_>) -> anyhow::Re
     check_data_owner(&config.cluster.data_dir)?;
     let source = Source::open(&args.file, context).await?;
     let dir = config.cluster.data_dir.display().to_string();
-    let machine = Arc::new(Machine::new());
     let mut raft = raft_config(&config.cluster)?;
     raft.is_drill = args.drill.drill;
+    let new_keys = args.new_keys.generate(&raft)?;
+    let machine = Arc::new(Machine::new().with_new_keys(new_keys.clone()));
     let filled = Arc::clone(&machine);
     let runtime = Handle::current();
     let fill = move |input: &mut dyn Read| -> anyhow::Result<Restored> {
         let (key, input) = sealing_key(input)?;
-        check_sealing_key(key, &raft.keyring.keys(), "restore")?;
+        if !args.new_keys.generate_new_keys {
+            check_sealing_key(key, &raft.keyring.keys(), "restore")?;
+        }
         let (backup, input) = header(input)?;
         // A directory that is in use has its own error. One with an interrupted restore is not in
         // use.
@@ -164,6 +170,7 @@ async fn restore(args: RestoreArgs, context: &mut Context<'_, '_>) -> anyhow::Re
         .read("restoring", context.out.progress(), fill)
         .await?
         .with_context(|| source.name())?;
+    print_instructions(new_keys.as_ref(), &machine, context);
     let contents = Contents::new(restored.backup, &machine.tailnets());
     let sentence = format!(
         "Created cluster {} as replica {} in {dir}, with {}: start it with `serve`, then join \

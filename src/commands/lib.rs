@@ -16,6 +16,7 @@ mod local;
 mod man;
 mod migration;
 mod mockoidc;
+mod new_keys;
 mod sealing;
 mod stun;
 mod tailnets;

@@ -20,7 +20,7 @@ pub(super) fn check_sealing_key(
     };
     bail!(
         "its secrets are sealed under key {key}, {configured}: add that key to the file in \
-         cluster.sealing_key_file, then {verb} again"
+         cluster.sealing_key_file, then {verb} again; if the key is lost, see --generate-new-keys"
     )
 }
 
@@ -42,7 +42,7 @@ mod tests {
         };
         let none = refusal(&SealingKeys::default());
         assert!(none.contains(&format!("under key {old}, but no key is configured")), "{none}");
-        assert!(none.ends_with("file, then restore again"), "{none}");
+        assert!(none.contains("file, then restore again"), "{none}");
         let other = temp.path().join("other.key");
         let id = SealingKeys::add_to_file(&other).unwrap();
         let another = refusal(&SealingKeys::read(&other).unwrap());

@@ -16,6 +16,7 @@ use hydrascale_types::Timestamp;
 
 use super::super::args::DrillArgs;
 use super::super::data_owner::check_data_owner;
+use super::super::new_keys::{NewKeysArgs, print_instructions};
 use super::super::sealing::check_sealing_key;
 
 #[derive(Debug, Args)]
@@ -32,6 +33,8 @@ pub(crate) struct RecoverArgs {
     yes: bool,
     #[command(flatten)]
     drill: DrillArgs,
+    #[command(flatten)]
+    new_keys: NewKeysArgs,
 }
 
 pub(super) async fn recover(
@@ -56,13 +59,22 @@ pub(super) async fn recover(
     } else {
         let progress = context.out.progress();
         let asking = Box::pin(hydrascale_raft::examine(&raft, args.before_index));
-        let loss = progress.run("contacting the other replicas", &Count::default(), asking).await?;
-        context.out.note(&report(&loss, args.before_index));
-        check_no_member_running(&loss.others)?;
+        let examined =
+            progress.run("contacting the other replicas", &Count::default(), asking).await;
+        // A single replica has no quorum to lose, but it can lose its sealing key.
+        if !(args.new_keys.generate_new_keys && matches!(examined, Err(RecoverError::Alone { .. })))
+        {
+            let loss = examined?;
+            context.out.note(&report(&loss, args.before_index));
+            check_no_member_running(&loss.others)?;
+        }
         // The cluster may have other members than this replica knows.
         args.drill.check(&config, Vec::new()).await?;
         let question = match args.before_index {
             Some(_) => "Abandon these entries and the other replicas?",
+            None if args.new_keys.generate_new_keys => {
+                "Replace the lost keys, and abandon any other replicas with their newer changes?"
+            }
             None => "Abandon the unreachable replicas and all changes that only they have?",
         };
         let confirmed = args.yes || context.confirm(question, "Replica not recovered")?;
@@ -70,18 +82,24 @@ pub(super) async fn recover(
             return Ok(());
         }
     }
-    finish(raft, args.before_index, context).await
+    finish(raft, args.before_index, args.new_keys, context).await
 }
 
 async fn finish(
     raft: ReplicaConfig,
     before: Option<u64>,
+    keys: NewKeysArgs,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     let dir = raft.data_dir.display().to_string();
+    let new_keys = keys.generate(&raft)?;
+    let machine = Arc::new(Machine::new().with_new_keys(new_keys.clone()));
+    let filled = Arc::clone(&machine);
     let progress = context.out.progress();
-    let recovering = progress.run_blocking("recovering", move |_| recover_readable(&raft, before));
+    let recovering = progress
+        .run_blocking("recovering", move |_| recover_readable(&raft, &filled, before, keys));
     let Recovered { cluster_id, replica, kept } = recovering.await??;
+    print_instructions(new_keys.as_ref(), &machine, context);
     let replica = replica.to_string();
     let kept = kept.display().to_string();
     let limit = before.map(|index| format!(" before index {index}")).unwrap_or_default();
@@ -100,12 +118,16 @@ async fn finish(
     context.out.result(&sentence, &Value::object(&members))
 }
 
-/// Recovers the replica, unless the configured keys cannot unseal its secrets.
-fn recover_readable(raft: &ReplicaConfig, before: Option<u64>) -> Result<Recovered, RecoverError> {
-    let filled = Arc::new(Machine::new());
+/// Recovers the replica, unless its secrets can neither be unsealed nor replaced.
+fn recover_readable(
+    raft: &ReplicaConfig,
+    filled: &Arc<Machine>,
+    before: Option<u64>,
+    keys: NewKeysArgs,
+) -> Result<Recovered, RecoverError> {
     let machine: Arc<dyn StateMachine> = filled.clone();
     hydrascale_raft::recover(raft, &machine, before, || {
-        let key = sealing_key_of(&filled.state());
+        let key = sealing_key_of(&filled.state()).filter(|_| !keys.generate_new_keys);
         check_sealing_key(key, &raft.keyring.keys(), "recover").map_err(Cause::from)
     })
 }

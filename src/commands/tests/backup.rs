@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use hydrascale_cli::Output;
-use hydrascale_cluster::backup::{check, sealing_key};
-use hydrascale_cluster::{Cluster, Machine, seal_noise_key};
+use hydrascale_cluster::backup::{check, sealing_key, sealing_key_of};
+use hydrascale_cluster::{Cluster, Machine, seal_noise_key, unseal_noise_key};
 use hydrascale_config::Environment;
 use hydrascale_proto::state::v1::{CreateApiKey, CreatePreAuthKey, InitTailnet};
-use hydrascale_raft::{BackupError, KeyId, Replica, ReplicaConfig, SealingKeys};
+use hydrascale_raft::{BackupError, KeyId, Keyring, Replica, ReplicaConfig, SealingKeys};
 use hydrascale_state::State;
 use hydrascale_state::secret::{SecretKind, SecretText, same_hash};
 use hydrascale_state::testing::{init, op};
@@ -282,6 +282,60 @@ async fn a_replica_is_not_recovered_where_it_could_not_start_for_lack_of_the_sea
     fs::rename(&made, dir.path().join(KEY_FILE)).unwrap();
     let (code, out, err) = call_apart(dir.path(), &recover);
     assert!(code == 0 && out.contains("Start the replica with `serve`"), "{out}{err}");
+}
+
+#[tokio::test]
+async fn a_restore_generates_new_sealed_keys_only_if_the_sealing_key_is_lost() {
+    let source = TempDir::new().unwrap();
+    let old_file = source.path().join(KEY_FILE);
+    let (bytes, _) = backup_of(&source, sealed_tailnet(&old_file).1).await;
+    let file = source.path().join("b.backup");
+    fs::write(&file, &bytes).unwrap();
+    let restore = ["backup", "restore", file.to_str().unwrap(), "--generate-new-keys"];
+    for is_lost in [true, false] {
+        let dir = TempDir::new().unwrap();
+        let (code, _, err) = call_apart(dir.path(), &restore);
+        assert!(code == 1 && err.contains("no sealing key is configured"), "{err}");
+
+        if is_lost {
+            SealingKeys::add_to_file(&dir.path().join(KEY_FILE)).unwrap();
+        } else {
+            fs::copy(&old_file, dir.path().join(KEY_FILE)).unwrap();
+        }
+        let (code, _, err) = call_apart(dir.path(), &restore);
+        assert_eq!((code, err.contains("Restart tailscaled")), (0, is_lost), "{err}");
+        assert_eq!(has_new_noise_key(dir.path()).await, is_lost);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_recovery_generates_new_keys_on_request() {
+    let dir = TempDir::new().unwrap();
+    let (_, sealed) = sealed_tailnet(&dir.path().join("lost.key"));
+    let (replica, _) = start(&dir.path().join("new"), sealed).await;
+    replica.abort().await;
+    drop(replica);
+    SealingKeys::add_to_file(&dir.path().join(KEY_FILE)).unwrap();
+    let recover = ["cluster", "recover", "--unsafe", "--yes", "--generate-new-keys"];
+    let (code, _, err) = call_apart(dir.path(), &recover);
+    assert!(code == 0 && err.contains("Restart tailscaled"), "{err}");
+    assert!(has_new_noise_key(dir.path()).await);
+}
+
+/// Starts the new replica, checks its data and its seal, and returns true if its Noise key is not
+/// that of [`sealed_tailnet`].
+async fn has_new_noise_key(dir: &Path) -> bool {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let addr = listener.local_addr().unwrap().to_string();
+    let mut config = ReplicaConfig::new(dir.join("new"), "new", addr);
+    config.keyring = Keyring::new(SealingKeys::read(&dir.join(KEY_FILE)).unwrap());
+    let keys = config.keyring.keys();
+    let machine = Arc::new(Machine::new());
+    Replica::start(config, listener, machine.clone()).await.unwrap().shutdown().await;
+    let state = machine.state();
+    check_keys(&state);
+    assert_eq!(sealing_key_of(&state), keys.current());
+    unseal_noise_key(&keys, &state).unwrap().unwrap().expose_bytes() != &[7; 32]
 }
 
 /// Adds a second member, so that there is a quorum to lose.

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use hydrascale_machine::{Row, RowWrite};
 use hydrascale_proto::state::v1::TailnetEntry;
 use hydrascale_state::{self as state, LoadError, State};
-use hydrascale_types::TailnetId;
+use hydrascale_types::{TailnetId, Timestamp};
 
 use super::Tailnets;
 use super::removed::{MARKER_KEY, Remains};
@@ -66,6 +66,18 @@ impl Tailnets {
             writes.into_iter().flatten().map(move |write| in_tailnet(id, write))
         };
         self.iter().flat_map(|state| of_tailnet(state)).collect()
+    }
+
+    /// Calls [`State::replace_noise_key`] in every tailnet, and returns the writes.
+    pub fn replace_noise_key(&mut self, sealed: &Bytes, now: Timestamp) -> Vec<RowWrite> {
+        let mut writes = Arc::make_mut(&mut self.first).replace_noise_key(sealed, now);
+        for (id, shared) in self.additional.clone() {
+            let mut state = State::clone(&shared);
+            let own = state.replace_noise_key(sealed, now);
+            writes.extend(own.into_iter().map(|write| in_tailnet(id, write)));
+            self.set(id, Some(state));
+        }
+        writes
     }
 
     /// Rebuilds the states from all rows, in key order.

@@ -245,6 +245,16 @@ fn a_suspension_revokes_all_access_until_it_is_lifted() {
 }
 
 #[test]
+fn a_new_noise_key_discards_the_secrets_of_additional_tailnets() {
+    let mut cluster = with_node();
+    cluster.ok(ACME, v1::CreateWebhook::default());
+    cluster.tailnets.replace_noise_key(&vec![9; 84].into(), cluster.now);
+    let acme = cluster.tailnets.get(ACME).unwrap();
+    assert_eq!(acme.noise_private_key(), Some(&[9; 84][..]));
+    assert_eq!((acme.node_count(), acme.webhooks().iter().count()), (1, 0));
+}
+
+#[test]
 fn a_deletion_can_be_undone_for_seven_days() {
     let mut cluster = with_node();
     let delete = v1::DeleteTailnet { id: ACME.0, force: false };
