@@ -27,6 +27,10 @@ pub(crate) fn group() -> Group {
         })
         .ci(short_scenarios())
         .release(slow_scenarios())
+        .release(scenarios! {
+            LONG_LIMIT, &[Program::Server, Program::Faketime];
+            "clock: two that are two years ahead for 70 s erase nothing" => leader_clock::majority,
+        })
         .on_request(planted_scenarios())
 }
 

@@ -20,6 +20,7 @@ mod lifecycle;
 mod local_api;
 mod lock;
 mod logins;
+mod lost_key;
 mod outages;
 mod relays;
 pub(crate) mod routes;
@@ -139,6 +140,8 @@ fn release_scenarios() -> Vec<Scenario> {
         "a copied state directory on the same replica is named until it stops" => duplicates::same_replica,
         "a copied state directory on another replica is named until it stops" => duplicates::other_replica,
         "a restart beside a stream that stays open is not taken for a copy" => duplicates::restart,
+        "the last replica with a lost sealing key reseals the secrets" => lost_key::reseal,
+        "a client needs only a restart after a restore without the sealing key" => lost_key::restore,
         "a client switches between two profiles" => lifecycle::profiles,
         "a locked tailnet recovers from lost keys" => lock::recovery,
         "a client that was offline joins a new lock" => lock::new_lock,

@@ -12,8 +12,9 @@ use serde_json::Value;
 use tokio::time::sleep;
 
 use crate::faults::checks::{
-    ApiKey, EFFECT_LIMIT, YEAR_MS, check_ahead, items, node_named, run, start_with_clocks,
-    start_writes, text, wait_metric, wait_no_warning, wait_status_time, wait_warning,
+    ApiKey, EFFECT_LIMIT, YEAR_MS, check_ahead, eventually, items, node_named, run,
+    start_with_clocks, start_writes, text, wait_metric, wait_no_warning, wait_status_time,
+    wait_warning,
 };
 
 /// Duration of the wrong time.
@@ -71,6 +72,33 @@ async fn step_under_writes(cluster: &Cluster, index: usize) -> Result<Writes> {
     let noticed = replica.count_lines(mark, |line| line.contains("clock"));
     ensure!(noticed > 0, "the replica logged nothing about its clock");
     Ok(writes)
+}
+
+pub(crate) async fn majority(context: Context) -> Result<()> {
+    /// Long enough for each retention job to run.
+    const JUMP: Duration = Duration::from_secs(70);
+    let (cluster, _links) = start_with_clocks(&context, 3).await?;
+    let auth_key = cluster.create_auth_key("alice").await?;
+    let set_clocks = |ahead_ms| {
+        cluster
+            .replicas()
+            .iter()
+            .take(2)
+            .try_for_each(|replica| replica.set_clock(Skew::step(ahead_ms)))
+    };
+    set_clocks(2 * YEAR_MS)?;
+    wait_status_time(&cluster, 0, 2 * YEAR_MS).await?;
+    sleep(JUMP).await;
+    set_clocks(0)?;
+    eventually(async || {
+        run(&cluster, 0, "cluster reset-time --yes").await?;
+        check_ahead("the replicated time", cluster.replicated_ahead_ms(0).await?, 0)
+    })
+    .await?;
+
+    let records = cluster.retry_command(0, &["audit", "list", "--action", "user.create"]).await?;
+    ensure!(records.to_string().contains("user.create"), "the record was deleted: {records}");
+    Observer::start("laptop", &cluster.client_addresses(), &auth_key).await.map(drop)
 }
 
 pub(crate) async fn single_leap(context: Context) -> Result<()> {
