@@ -128,6 +128,18 @@ tests:
         exp_samples: [{labels: '{job="bad"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'hydrascale_backup_interval_seconds{job="bad",instance="a"}', values: 86400x60}
+      - {series: 'hydrascale_backup_directory_age_seconds{job="bad",instance="a"}', values: 0+60x60}
+      - {series: 'hydrascale_backup_bucket_age_seconds{job="bad",instance="a"}', values: 90000+60x60}
+      - {series: 'hydrascale_backup_interval_seconds{job="good",instance="a"}', values: 86400x60}
+      - {series: 'hydrascale_backup_directory_age_seconds{job="good",instance="a"}', values: 86000+60x60}
+      - {series: 'hydrascale_backup_bucket_age_seconds{job="good",instance="a"}', values: 0x60}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleBackupTooOld",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
       - {series: 'hydrascale_client_limit_hits_total{job="bad",instance="a"}', values: 0+120x60}
       - {series: 'hydrascale_client_limit_hits_total{job="good",instance="a"}', values: 0+5x60}
     promql_expr_test:

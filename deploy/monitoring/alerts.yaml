@@ -142,6 +142,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A scheduled backup failed. The log of the replica has the reason.
+      - alert: HydrascaleBackupTooOld
+        expr: hydrascale_backup_bucket_age_seconds > hydrascale_backup_interval_seconds + 3600 or hydrascale_backup_directory_age_seconds > hydrascale_backup_interval_seconds + 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The next backup is more than an hour overdue. Run `hydrascale cluster status`.
       - alert: HydrascaleClientsLimited
         expr: sum by (job, instance) (rate(hydrascale_client_limit_hits_total[5m])) > 1 or sum by (job, instance) (rate(derp_connections_refused_total[5m])) > 1
         for: 15m
