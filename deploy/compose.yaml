@@ -14,6 +14,8 @@ x-replica: &replica
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   configs: [{source: hydrascale, target: /etc/hydrascale/config.yaml}]
+  # HYDRASCALE_BACKUP_URL and the AWS_* variables, for backups to a bucket (docs/BACKUPS.md).
+  env_file: [{path: backup.env, required: false}]
   depends_on: {secret: {condition: service_completed_successfully}}
   restart: unless-stopped
   stop_grace_period: 60s
@@ -34,7 +36,7 @@ services:
     hostname: a
     environment:
       HYDRASCALE_CLUSTER_PEER_ADVERTISE_ADDR: 172.30.0.11:7443
-    volumes: ["data-a:/var/lib/hydrascale", "secret:/run/secret:ro"]
+    volumes: ["data-a:/var/lib/hydrascale", "backups:/var/backups/hydrascale", "secret:/run/secret:ro"]
     networks: {default: {ipv4_address: 172.30.0.11}}
 
   b:
@@ -42,7 +44,7 @@ services:
     hostname: b
     environment:
       HYDRASCALE_CLUSTER_PEER_ADVERTISE_ADDR: 172.30.0.12:7443
-    volumes: ["data-b:/var/lib/hydrascale", "secret:/run/secret:ro"]
+    volumes: ["data-b:/var/lib/hydrascale", "backups:/var/backups/hydrascale", "secret:/run/secret:ro"]
     networks: {default: {ipv4_address: 172.30.0.12}}
 
   c:
@@ -50,7 +52,7 @@ services:
     hostname: c
     environment:
       HYDRASCALE_CLUSTER_PEER_ADVERTISE_ADDR: 172.30.0.13:7443
-    volumes: ["data-c:/var/lib/hydrascale", "secret:/run/secret:ro"]
+    volumes: ["data-c:/var/lib/hydrascale", "backups:/var/backups/hydrascale", "secret:/run/secret:ro"]
     networks: {default: {ipv4_address: 172.30.0.13}}
 
   # HAProxy carries the relays, but not STUN.
@@ -122,6 +124,7 @@ configs:
       unix_socket: /run/hydrascale/hydrascale.sock
       prefixes: {v4: 100.64.0.0/10, v6: "fd7a:115c:a1e0::/48"}
       dns: {base_domain: tailnet.internal, override_local_dns: false}
+      backup: {directory: /var/backups/hydrascale, recovery_secret_file: /run/secret/recovery.key}
       cluster:
         bootstrap_expect: 3
         peers: [172.30.0.11:7443, 172.30.0.12:7443, 172.30.0.13:7443]
@@ -131,4 +134,4 @@ networks:
   default:
     ipam: {config: [{subnet: 172.30.0.0/24}]}
 
-volumes: {secret: {}, data-a: {}, data-b: {}, data-c: {}, ingress-state: {}, ingress-socket: {}}
+volumes: {secret: {}, backups: {}, data-a: {}, data-b: {}, data-c: {}, ingress-state: {}, ingress-socket: {}}

@@ -93,6 +93,7 @@ class Chart(Test):
         run("helm", "install", "hs", CHART, *VALUES)
         run("kubectl", "rollout", "status", "statefulset/hs", "--timeout=5m")
         kubelet.container("hs-0").run("hydrascale users create alice")
+        until("there is a backup", lambda: "| ok" in kubelet.container("hs-0").run("hydrascale backup list"))
         backup = self.directory / "backup"
         backup.write_bytes(b64decode(kubelet.container("hs-0").run("hydrascale backup create - | base64")))
         with backup.open("rb") as file:

@@ -55,6 +55,7 @@ class Compose(Test):
 
         replicas = self.up()
         replicas["a"].run("hydrascale users create alice")
+        until("there is a backup", lambda: "| ok" in replicas["a"].run("hydrascale backup list"))
         key = replicas["a"].run("hydrascale apikeys create").strip()
         request = ["curl", "-sf", "--noproxy", "*", "-H", f"Authorization: Bearer {key}", f"{URL}/api/v1/user"]
         has_user = lambda: "alice" in (run(*request, check=False) or "")

@@ -50,6 +50,21 @@ config:
   dns:
     base_domain: tailnet.internal
     override_local_dns: false
+  backup:
+    # On the pod's volume. "" turns these backups off.
+    directory: /var/lib/hydrascale/backups
+
+# Encrypted backups in an S3-compatible bucket, which survive the loss of all volumes (BACKUPS.md).
+backup:
+  # Such as s3://example-backups/production.
+  url: ""
+  # Secret whose key `recovery.key` is from `hydrascale generate recovery-secret`. Keep a copy outside the cluster.
+  recoverySecret: ""
+  # Secret with AWS_REGION, AWS_ACCESS_KEY_ID and other AWS_* variables.
+  envSecret: ""
+
+# Existing service account for the replicas, such as one with a role for the bucket.
+serviceAccountName: ""
 
 # Names of Secrets, each of which is mounted at /secrets/NAME, for keys such as oidc.client_secret_path.
 secrets: []

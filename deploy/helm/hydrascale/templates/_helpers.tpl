@@ -19,6 +19,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- $_ := set $fixed "tls_cert_path" "/tls/tls.crt" }}
 {{- $_ := set $fixed "tls_key_path" "/tls/tls.key" }}
 {{- end }}
+{{- with (.Values.backup).url }}
+{{- $_ := set $fixed "backup" (dict "url" . "recovery_secret_file" "/recovery/recovery.key") }}
+{{- end }}
 {{- mergeOverwrite (deepCopy .Values.config) $fixed | toYaml }}
 {{- end }}
 

@@ -18,6 +18,9 @@ spec:
       annotations:
         checksum/config: {{ include "hydrascale.config" . | sha256sum }}
     spec:
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ . }}
+      {{- end }}
       automountServiceAccountToken: false
       # A Service named hydrascale would set variables that start with HYDRASCALE_.
       enableServiceLinks: false
@@ -51,6 +54,9 @@ spec:
             - name: RELAY_HOST
               value: {{ quote . }}
             {{- end }}
+          {{- with (.Values.backup).envSecret }}
+          envFrom: [{secretRef: {name: {{ . }}, optional: true}}]
+          {{- end }}
           ports:
             - {name: client, containerPort: 8080}
             - {name: peer, containerPort: 7443}
@@ -89,6 +95,9 @@ spec:
             - {name: config, mountPath: /etc/hydrascale}
             - {name: bootstrap, mountPath: /bootstrap}
             - {name: join-tokens, mountPath: /join-tokens}
+            {{- if (.Values.backup).url }}
+            - {name: recovery, mountPath: /recovery}
+            {{- end }}
             {{- if .Values.tlsSecret }}
             - {name: tls, mountPath: /tls}
             {{- end }}
@@ -100,6 +109,13 @@ spec:
         - {name: config, configMap: {name: {{ .Release.Name }}}}
         - {name: bootstrap, secret: {secretName: {{ .Release.Name }}-bootstrap}}
         - {name: join-tokens, secret: {secretName: {{ .Release.Name }}-join-tokens}}
+        {{- if (.Values.backup).url }}
+        # Without the Secret a replica starts, and warns that its backups fail.
+        - name: recovery
+          secret:
+            secretName: {{ required "backup.url needs backup.recoverySecret" .Values.backup.recoverySecret }}
+            optional: true
+        {{- end }}
         {{- if .Values.tlsSecret }}
         - {name: tls, secret: {secretName: {{ .Values.tlsSecret }}}}
         {{- end }}
