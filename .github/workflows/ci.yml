@@ -32,6 +32,11 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: "20"
+      # SeaweedFS comes from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba
       - uses: actions/cache@v4
         with:
           # Tools, clients and built dependencies.

@@ -28,6 +28,7 @@ pub mod regions;
 pub mod rest;
 pub mod reverse_proxy;
 pub mod runner;
+pub mod seaweedfs;
 pub mod ssh;
 pub mod sso;
 pub mod tailnet;

@@ -37,6 +37,8 @@ pub enum Program {
     Traefik,
     /// Syslog server.
     Rsyslog,
+    /// S3-compatible storage.
+    SeaweedFs,
     /// curl.
     Curl,
     /// Name server of Knot DNS.
@@ -148,6 +150,7 @@ impl Program {
             Self::Rsyslog => "rsyslog",
             Self::RustClient => "rust-client",
             Self::Schemathesis => "schemathesis",
+            Self::SeaweedFs => "seaweedfs",
             Self::Ssh => "ssh",
             Self::Tailscale => &TAILSCALE_TOOL,
             Self::TailscaleOldest => "tailscale@oldest",

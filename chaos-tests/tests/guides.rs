@@ -1,5 +1,6 @@
 //! The commands of the README and of the guides, read from those files and run in their order.
 
+mod disaster;
 mod headscale;
 mod hosts;
 mod offboarding;
@@ -12,7 +13,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use hydrascale_kit::pebble::{self, Settings};
 use hydrascale_kit::program::Program::{
-    Curl, Haproxy, Pebble, Postgres, Python, Server, Ssh, Tailscale,
+    Curl, Haproxy, Pebble, Postgres, Python, SeaweedFs, Server, Ssh, Tailscale,
 };
 use hydrascale_kit::{Context, Group, Scenario, certificate, scenarios, wait};
 use serde_json::Value;
@@ -49,11 +50,15 @@ pub(crate) fn group() -> Group {
         LIMIT, &[Server, Tailscale, Haproxy, Pebble, Python, Curl];
         "REGIONS.md leads to a balancer at each site that prefers its replica" => regions,
     };
+    let drill = scenarios! {
+        3 * LIMIT, &[Server, Tailscale, Haproxy, Pebble, Python, Curl, SeaweedFs];
+        "DISASTER.md brings clients back from a bucket, without a revoked node" => disaster::follow,
+    };
     // The hosts change their copies of /etc and /usr, whose files belong to the real root.
     Group::new("guides")
         .test(test.into_iter().map(Scenario::with_root))
         .ci(ci.into_iter().map(Scenario::with_root))
-        .release(release.into_iter().map(Scenario::with_root))
+        .release(release.into_iter().chain(drill).map(Scenario::with_root))
 }
 
 async fn readme(context: Context) -> Result<()> {

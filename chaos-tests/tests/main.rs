@@ -3,6 +3,7 @@
 #![allow(missing_docs, reason = "a test")]
 
 mod balancer;
+mod bucket;
 mod compose;
 mod console;
 mod costs;
@@ -43,6 +44,7 @@ use hydrascale_kit::runner;
 fn main() -> ExitCode {
     runner::main([
         balancer::group(),
+        bucket::group(),
         compose::group(),
         console::group(),
         costs::group(),

@@ -23,7 +23,7 @@ use crate::network::address::{BALANCER_IP, CLIENT_PORT, METRICS_PORT, replica_ip
 use crate::network::{links, netns, sites::Host};
 use crate::process::{Process, Signal};
 use crate::program::Program;
-use crate::{certificate, http, wait};
+use crate::{certificate, http, seaweedfs, wait};
 
 /// Time limit from the start of a process to readiness, including elections and a snapshot on a
 /// slow test machine.
@@ -262,6 +262,7 @@ impl Replica {
         self.starts += 1;
         let mut command = self.launcher();
         command.arg("serve").arg("--config").arg(self.dir.join("config.yaml"));
+        command.envs(seaweedfs::VARIABLES);
         let trusted = self.dir.parent().map(certificate::certificate);
         if let Some(file) = trusted.filter(|file| file.exists()) {
             command.env("SSL_CERT_FILE", file);
@@ -377,6 +378,7 @@ impl Replica {
         let mut command = Host::command_on(self.host.as_ref(), &self.executable);
         command
             .args(words)
+            .envs(seaweedfs::VARIABLES)
             .args(["--output", "json", "--force"])
             .arg("--config")
             .arg(self.dir.join("config.yaml"))

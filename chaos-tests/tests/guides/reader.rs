@@ -61,6 +61,34 @@ impl Reader {
         })
     }
 
+    /// Replaces the remaining steps with those of one section of a guide, in new shells.
+    pub(super) fn turn_to(&mut self, guide: &str, title: &str) -> Result<()> {
+        let markdown = fs::read_to_string(hosts::repository(guide))?;
+        let section = markdown
+            .split("\n## ")
+            .find(|section| section.lines().next() == Some(title))
+            .with_context(|| format!("{guide} has no section {title:?}"))?;
+        self.steps = text::parse(section)?.into();
+        self.shells.clear();
+        Ok(())
+    }
+
+    /// Counts the remaining commands that run on a host.
+    pub(super) fn commands_on(&self, host: &str) -> usize {
+        let mut current = &self.on;
+        let mut count = 0;
+        for step in &self.steps {
+            let Step::Run(on, lines) = step else { continue };
+            if !on.is_empty() {
+                current = on;
+            }
+            if current.iter().any(|name| name == host) {
+                count += lines.len();
+            }
+        }
+        count
+    }
+
     /// Performs the steps up to the section with this title.
     pub(super) async fn follow_to(&mut self, title: &str) -> Result<()> {
         while let Some(step) = self.steps.pop_front() {
