@@ -1,5 +1,6 @@
 //! Cluster administration: status, join tokens, members, keys and upgrades.
 
+mod conflicts;
 mod history;
 mod status;
 
@@ -16,6 +17,7 @@ use crate::parameter::{path, query};
 use crate::schema::Time;
 use crate::{Empty, Endpoint, File, NoBody};
 
+pub use self::conflicts::{ClusterConflicts, ConflictingCluster, KeepCluster, UnsharedChange};
 pub use self::history::{ClusterHistory, HistoryEvent, HistorySample, ReplicaSample};
 pub use self::status::{
     AnnouncedStatus, ClusterReport, MemberReport, TailnetUsage, UpgradePhase, UpgradeStatus,

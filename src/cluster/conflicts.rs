@@ -1,6 +1,6 @@
 //! Conflicting clusters: other clusters that run under this cluster's `server_url`, such as a
 //! backup that was restored beside its origin. This module has the exchange by which they meet;
-//! `verdict.rs` decides which of them serves. The caller provides the transport.
+//! `rules.rs` decides which of them serves. The caller provides the transport.
 //!
 //! ```text
 //! caller                                         callee
@@ -9,27 +9,36 @@
 //!   introduction, proof over callee's time ──►   (only in a conflict, after a valid proof)
 //! ```
 
+mod choice;
+mod knowledge;
+mod rules;
+mod search;
 #[cfg(test)]
 mod tests;
 mod verdict;
 
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use hydrascale_config::ServerUrl;
-use hydrascale_proto::introduction::v1::{Introduction, Question, Signed};
+use hydrascale_proto::introduction::v1::{Introduction, Question, Signed, Standing};
 use hydrascale_raft::{Introducer, Lineage};
 use hydrascale_types::Finding;
 use parking_lot::Mutex;
 use prost::Message;
 use tokio::time::Instant;
 
-use self::verdict::{Sighting, Sightings, Trust, Verdict};
+use self::knowledge::{Knowledge, SIGHTING_LIFETIME, Sighting};
+use self::rules::Trust;
+pub use self::search::{ConflictIo, ConflictSearch, Route, URL_QUESTIONS};
+use self::verdict::Verdict;
 use super::error::ReadError;
 use super::handle::Cluster;
 
-/// Maximum length of a question in bytes; one with the most origins has about 1,000.
+/// Maximum length of a question in bytes; one with the most origins has about 2,000.
 pub const QUESTION_BYTES_MAX: usize = 4096;
 /// Time in milliseconds for which a second question is accepted, and so can be replayed.
 const CALL_VALID_MS: u64 = 10_000;
@@ -38,12 +47,12 @@ const CLUSTER_ID_CHARS_MAX: usize = 36;
 
 /// Place at which a replica asks for an introduction.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+enum Place {
     /// The `server_url`.
     Url,
     /// An address in `cluster.peers`.
     Peer(String),
-    /// The address of a member that does not respond.
+    /// The address of a member.
     Member(String),
     /// The address of a member of a cluster from whose state this one was created.
     FormerMember(String),
@@ -53,11 +62,26 @@ pub enum Place {
 #[derive(Default)]
 pub(super) struct Conflicts {
     server_url: OnceLock<ServerUrl>,
-    sightings: Mutex<Sightings>,
+    disk: OnceLock<tokio::sync::Mutex<Disk>>,
+    knowledge: Mutex<Knowledge>,
     verdict: ArcSwap<Verdict>,
+    /// True once the questions at the start are over.
+    has_asked: AtomicBool,
+    is_alerted: AtomicBool,
+}
+
+/// Access to the record in the data directory, and its current content.
+struct Disk {
+    io: Arc<dyn ConflictIo>,
+    stored: Option<Introduction>,
 }
 
 impl Conflicts {
+    /// Makes the next round of questions include the other members.
+    fn alert(&self) {
+        self.is_alerted.store(true, Ordering::Relaxed);
+    }
+
     /// Returns the reason if this replica must leave the clients to a conflicting cluster.
     pub(super) fn yields(&self) -> Option<String> {
         self.verdict.load().yields.as_ref().map(ToString::to_string)
@@ -76,7 +100,7 @@ pub fn anonymous_question() -> Vec<u8> {
 
 /// Decodes an answer without checking its proof. Returns `None` if it is not from a replica.
 pub fn read_introduction(answer: &[u8]) -> Option<Introduction> {
-    decode(&Signed::decode(answer).ok()?)
+    decode(&Signed::decode(answer).ok()?.introduction)
 }
 
 impl Cluster {
@@ -95,51 +119,78 @@ impl Cluster {
     /// cluster. Returns `None` if the question is invalid.
     pub fn introduce(&self, question: &[u8]) -> Option<Vec<u8>> {
         let question = Question::decode(question).ok()?;
-        let own = self.introduction()?;
+        self.inner.replica.conflicts.server_url.get()?;
+        let own = self.introduction();
         let is_recent = question.answered_at_ms.abs_diff(own.now_ms) <= CALL_VALID_MS;
         let context = call_context(&own.cluster_id, &question);
         let caller =
             question.caller.as_ref().filter(|caller| is_recent && self.is_proven(caller, &context));
-        if let Some(other) = caller.and_then(decode) {
-            self.note(other, Trust::Proven, question.at_url, String::new());
+        match caller.and_then(|caller| decode(&caller.introduction)) {
+            // Only an answer from a member's address proves that its sender is that member.
+            Some(other) if other.cluster_id == own.cluster_id => {
+                self.inner.replica.conflicts.alert()
+            }
+            Some(other) => {
+                self.note(other, Trust::Proven, question.at_url, String::new());
+            }
+            None => {}
         }
         Some(self.sign(&own, &answer_context(&question)).encode_to_vec())
     }
 
-    /// Asks for an introduction through `ask`, which sends a question to `place`. Notes a
-    /// conflicting cluster, and introduces this cluster to it.
-    pub async fn meet<F>(&self, place: &Place, ask: impl Fn(Vec<u8>) -> F) -> Option<()>
-    where
-        F: Future<Output = Option<Bytes>>,
-    {
+    /// Asks for an introduction. Introduces this cluster in return to a conflicting one, and to a
+    /// member with another standing. Returns true if a running member knows no other cluster.
+    async fn meet(&self, io: &dyn ConflictIo, place: &Place, route: Route) -> Option<bool> {
         let mut question = new_question();
-        let answer = Signed::decode(ask(question.encode_to_vec()).await?).ok()?;
-        let other = decode(&answer)?;
+        let answer = Signed::decode(io.ask(route.clone(), question.encode_to_vec()).await?).ok()?;
+        let other = decode(&answer.introduction)?;
         let trust = match place {
-            _ if self.is_proven(&answer, &answer_context(&question)) => Trust::Proven,
+            _ if self.is_proven(&answer, &answer_context(&question)) => Trust::Reached,
             Place::Url | Place::Peer(_) => Trust::Configured,
             Place::Member(_) => Trust::Unproven,
             Place::FormerMember(_) => return None,
         };
-        let at = match place {
-            Place::Url => " at that URL".to_owned(),
-            Place::Peer(addr) | Place::Member(addr) | Place::FormerMember(addr) => {
-                format!(" at {addr}")
-            }
+        let at = match &route {
+            Route::Url(_) => " at that URL".to_owned(),
+            Route::Peer(addr) => format!(" at {addr}"),
         };
         (question.at_url, question.answered_at_ms) = (*place == Place::Url, other.now_ms);
         let context = call_context(&other.cluster_id, &question);
-        if self.note(other, trust, question.at_url, at) && trust == Trust::Proven {
-            question.caller = Some(self.sign(&self.introduction()?, &context));
-            ask(question.encode_to_vec()).await;
+        let is_member = trust == Trust::Reached
+            && matches!(place, Place::Member(_))
+            && other.cluster_id == self.status().cluster_id;
+        let is_undisputed =
+            is_member && (other.is_undisputed || (other.standing.is_none() && other.has_quorum));
+        let has_news = if is_member {
+            self.with_knowledge(|knowledge, own| {
+                knowledge.merge(own, &other, Instant::now());
+                other.standing.as_ref().is_some_and(|standing| *standing != knowledge.standing)
+            })
+        } else {
+            self.note(other, trust, question.at_url, at) && trust == Trust::Reached
+        };
+        if has_news {
+            let own = Introduction { rival: Bytes::new(), ..self.introduction() };
+            question.caller = Some(self.sign(&own, &context));
+            io.ask(route, question.encode_to_vec()).await;
         }
-        Some(())
+        Some(is_undisputed)
     }
 
-    /// Forgets the conflicting clusters that have not been seen for a while. Call it after asking
-    /// at all places.
-    pub fn forget_old_conflicts(&self) {
-        self.change_sightings(|sightings| sightings.forget_old(Instant::now()));
+    /// Returns true if this replica knows no origin, no node and no change by a user.
+    pub fn is_new_and_empty(&self) -> bool {
+        let own = self.facts();
+        own.origins.is_empty() && rules::is_empty(&own)
+    }
+
+    /// Reports that the backup location has the backups of another cluster, and none of this one.
+    /// A new and empty cluster then serves only after [`Self::keep_cluster`].
+    pub fn note_backups_of(&self, cluster_id: &str) {
+        if is_cluster_id(cluster_id) {
+            self.with_knowledge(|knowledge, _| {
+                knowledge.backup_owner = Some(cluster_id.to_owned())
+            });
+        }
     }
 
     /// Returns the number of other clusters that run under this cluster's URL.
@@ -160,45 +211,89 @@ impl Cluster {
         self.inner.consensus.lineage()
     }
 
-    fn introduction(&self) -> Option<Introduction> {
+    fn introduction(&self) -> Introduction {
+        self.with_knowledge(|_, own| own.clone())
+    }
+
+    /// Returns the part of the introduction that follows from the state and the status.
+    fn facts(&self) -> Introduction {
+        let conflicts = &self.inner.replica.conflicts;
         let status = self.status();
         let lineage = self.lineage();
+        let tailnets = self.tailnets();
+        let changes = tailnets.iter().filter_map(|state| state.audit_log().last_user_change());
+        let changed_at_ms = changes.map(|record| record.at_ms).max();
+        let has_nodes = tailnets.iter().any(|state| state.node_count() > 0);
         let voters = status.members.iter().filter(|member| member.voter);
-        Some(Introduction {
-            server_url: self.inner.replica.conflicts.server_url.get()?.to_string(),
+        Introduction {
+            server_url: conflicts.server_url.get().map(ToString::to_string).unwrap_or_default(),
             origins: lineage.origins,
+            forks: lineage.forks,
             created_at_ms: lineage.created_at_ms.unwrap_or(i64::MAX),
             now_ms: self.now().unix_ms(),
-            voters: u32::try_from(voters.clone().count()).ok()?,
-            has_nodes: self.state().node_count() > 0,
+            voters: u32::try_from(voters.clone().count()).unwrap_or(u32::MAX),
+            has_nodes,
+            changed_at_ms,
             // An only voter that has just started is about to elect itself.
             has_quorum: status.quorum || voters.map(|voter| voter.id).eq([status.replica_id]),
+            is_undisputed: status.quorum
+                && self.has_caught_up()
+                && conflicts.has_asked.load(Ordering::Relaxed),
             cluster_id: status.cluster_id,
-        })
+            ..Introduction::default()
+        }
     }
 
     /// Records `other` and returns true if it conflicts: it is another cluster that has this
     /// cluster's URL, or that one of the two has reached at its own URL.
-    fn note(&self, other: Introduction, trust: Trust, at_url: bool, at: String) -> bool {
+    fn note(&self, mut other: Introduction, trust: Trust, at_url: bool, at: String) -> bool {
         let host_and_port = |url: &ServerUrl| (url.host().to_ascii_lowercase(), url.port());
         let own_url = self.inner.replica.conflicts.server_url.get().map(host_and_port);
         let has_url = ServerUrl::parse(&other.server_url)
             .is_ok_and(|url| Some(host_and_port(&url)) == own_url);
         let is_conflict = (at_url || has_url) && other.cluster_id != self.status().cluster_id;
         if is_conflict {
-            let sighting = Sighting { other, trust, at, seen: Instant::now() };
-            self.change_sightings(|sightings| sightings.add(sighting));
+            // A copy with another URL was not meant to replace its origin.
+            other.forks.iter_mut().for_each(|fork| fork.is_drill |= !has_url);
+            let sighting =
+                Sighting { other, trust, at, expires: Instant::now() + SIGHTING_LIFETIME };
+            self.with_knowledge(|knowledge, own| knowledge.add(own, sighting));
         }
         is_conflict
     }
 
-    fn change_sightings(&self, change: impl FnOnce(&mut Sightings)) {
-        let Some(own) = self.introduction() else {
-            return;
+    /// Calls `access` with the knowledge and this cluster's introduction, and updates the verdict.
+    fn with_knowledge<T>(&self, access: impl FnOnce(&mut Knowledge, &Introduction) -> T) -> T {
+        let facts = self.facts();
+        let mut knowledge = self.inner.replica.conflicts.knowledge.lock();
+        if facts.has_quorum {
+            knowledge.extend_run(facts.now_ms, facts.now_ms);
+        }
+        let own = knowledge.complete(facts.clone());
+        let result = access(&mut knowledge, &own);
+        self.publish_verdict(Arc::new(Verdict::new(&knowledge, &knowledge.complete(facts))));
+        result
+    }
+
+    /// Stores the knowledge that must outlast a restart, if it has changed.
+    async fn store_knowledge(&self) -> io::Result<()> {
+        let Some(shared) = self.inner.replica.conflicts.disk.get() else {
+            return Ok(());
         };
-        let mut sightings = self.inner.replica.conflicts.sightings.lock();
-        change(&mut sightings);
-        let verdict = Arc::new(sightings.verdict(&own));
+        let mut disk = shared.lock().await;
+        let Introduction { cluster_id, standing, outlived, rival, .. } = self.introduction();
+        let is_blank =
+            standing == Some(Standing::default()) && outlived.is_empty() && rival.is_empty();
+        let record =
+            Introduction { cluster_id, standing, outlived, rival, ..Introduction::default() };
+        if disk.stored.as_ref().map_or(!is_blank, |stored| *stored != record) {
+            disk.io.store(record.encode_to_vec()).await?;
+            disk.stored = Some(record);
+        }
+        Ok(())
+    }
+
+    fn publish_verdict(&self, verdict: Arc<Verdict>) {
         let before = self.inner.replica.conflicts.verdict.swap(Arc::clone(&verdict));
         for warning in verdict.findings() {
             if !before.findings().any(|finding| finding == warning) {
@@ -252,10 +347,16 @@ fn call_context(callee: &str, question: &Question) -> Vec<u8> {
     format!("call {callee} {at_ms} {at_url}").into_bytes()
 }
 
-/// Decodes an introduction whose cluster id is safe to show.
-fn decode(signed: &Signed) -> Option<Introduction> {
-    let introduction = Introduction::decode(&*signed.introduction).ok()?;
-    let id = &introduction.cluster_id;
-    let is_plain = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
-    (is_plain && (1..=CLUSTER_ID_CHARS_MAX).contains(&id.len())).then_some(introduction)
+/// Decodes an introduction that is safe to show and to pass on.
+fn decode(encoded: &[u8]) -> Option<Introduction> {
+    let other = Introduction::decode(encoded).ok()?;
+    let is_valid = is_cluster_id(&other.cluster_id)
+        && rules::concession(&other).is_none_or(|concession| is_cluster_id(&concession.winner))
+        && encoded.len() <= other.rival.len() + QUESTION_BYTES_MAX;
+    is_valid.then_some(other)
+}
+
+fn is_cluster_id(text: &str) -> bool {
+    let is_plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+    is_plain && (1..=CLUSTER_ID_CHARS_MAX).contains(&text.len())
 }

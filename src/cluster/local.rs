@@ -11,7 +11,8 @@ use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::{
-    ApplyContext, FEATURE_LEVELS, JoinTokenStatus, MemberStatus, Outage, Role, StateMachine, Status,
+    ApplyContext, FEATURE_LEVELS, JoinTokenStatus, Lineage, MemberStatus, Outage, Role,
+    StateMachine, Status,
 };
 use hydrascale_types::{ReplicaId, Timestamp};
 use parking_lot::Mutex;
@@ -39,6 +40,7 @@ struct Log {
     /// Membership, leader and feature level.
     status: Status,
     tokens: Vec<JoinTokenStatus>,
+    lineage: Lineage,
 }
 
 impl Log {
@@ -169,6 +171,7 @@ impl LocalControl {
                 ..Status::default()
             },
             tokens: Vec::new(),
+            lineage: Lineage::default(),
         };
         Self { log: Arc::new(Mutex::new(log)), machine: Arc::new(Machine::new()) }
     }
@@ -222,6 +225,18 @@ impl LocalControl {
     /// Sets the id of the cluster.
     pub fn set_cluster_id(&self, id: &str) {
         id.clone_into(&mut self.log.lock().status.cluster_id);
+    }
+
+    /// Sets when and from what the cluster was created.
+    pub fn set_lineage(&self, lineage: Lineage) {
+        self.log.lock().lineage = lineage;
+    }
+
+    /// Sets the peer addresses of the members, in the order in which they have joined.
+    pub fn set_addresses(&self, addrs: &[&str]) {
+        for (member, addr) in self.log.lock().status.members.iter_mut().zip(addrs) {
+            member.addr = (*addr).to_owned();
+        }
     }
 
     /// Returns the command that announces a replica.
@@ -381,6 +396,10 @@ impl Consensus for LocalConsensus {
 
     fn now(&self) -> Timestamp {
         self.control.now()
+    }
+
+    fn lineage(&self) -> Lineage {
+        self.control.log.lock().lineage.clone()
     }
 
     fn outage(&self) -> Option<Outage> {

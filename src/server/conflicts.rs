@@ -1,31 +1,30 @@
 //! Search for other clusters under this `server_url`: before a cluster is created, and while a
 //! replica runs.
 
-use std::net::IpAddr;
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::{join, join_all};
-use hydrascale_cluster::{Cluster, Place, anonymous_question, read_introduction};
+use futures::future::{BoxFuture, join, join_all};
+use hydrascale_cluster::{
+    Cluster, ConflictIo, ConflictSearch, Route, URL_QUESTIONS, anonymous_question,
+    read_introduction,
+};
 use hydrascale_config::{Config, ServerUrl};
 use hydrascale_doctor::{ask_url, resolve_url};
+use hydrascale_net::blocking::spawn_blocking;
 use hydrascale_raft::{Replica, ask_introduction};
-use hydrascale_runtime::timers::next_tick;
 use parking_lot::Mutex;
-use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
-/// Time limit of the questions of a running replica, and so of the delay of its start.
-const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time limit of the questions before a cluster is created. It allows for two lost SYN packets.
 const CREATION_TIMEOUT: Duration = Duration::from_secs(4);
-/// Interval between rounds after a start and while there is a conflicting cluster. It doubles after
-/// each round without one.
-const INTERVAL_MIN: Duration = Duration::from_secs(2);
-/// Interval in a settled cluster. A new cluster asks by itself, and introduces itself.
-const INTERVAL_MAX: Duration = Duration::from_secs(60);
-/// Questions to each address of the URL in a thorough round, because a balancer picks any replica.
-const URL_QUESTIONS: usize = 6;
+/// File in the data directory with the replica's record of conflicting clusters.
+const RECORD_FILE: &str = "conflicts";
 
 /// No cluster was created, because one is running.
 #[derive(Debug, thiserror::Error)]
@@ -58,152 +57,126 @@ pub async fn check_no_live_cluster(
 ) -> Result<(), ClusterIsLive> {
     let url = &config.server_url;
     let found = Mutex::new(Vec::new());
-    let mut places = configured_places(config);
-    places.extend(former_addrs.into_iter().map(Place::FormerMember));
     let note = |route: Route| {
         let found = &found;
         async move {
-            let answer = route.ask(url, anonymous_question()).await;
+            let answer = ask(url, &route, anonymous_question()).await;
             if let Some(other) = answer.and_then(|answer| read_introduction(&answer)) {
                 found.lock().push(ClusterIsLive {
                     cluster_id: other.cluster_id,
-                    place: route.name(url),
+                    place: match route {
+                        Route::Url(_) => url.to_string(),
+                        Route::Peer(addr) => addr,
+                    },
                     has_quorum: other.has_quorum,
                 });
             }
         }
     };
-    let asking = visit(url, &places, URL_QUESTIONS, |_, route| note(route));
+    let at_peers =
+        join_all(peers(config).into_iter().chain(former_addrs).map(Route::Peer).map(&note));
+    let at_url = async {
+        let ips = resolve_url(url).await.repeat(URL_QUESTIONS);
+        join_all(ips.into_iter().map(Route::Url).map(&note)).await;
+    };
+    let asking = join(at_peers, at_url);
     // The answers up to the timeout count.
     let _ = timeout(CREATION_TIMEOUT, asking).await;
     let found = found.into_inner().into_iter();
     found.max_by_key(|other| other.has_quorum).map_or(Ok(()), Err)
 }
 
-/// Makes the replica answer questions, and starts the task that asks them. A cluster that is a copy
-/// or has no nodes asks before this returns, so that it serves no client in place of its origin.
-pub(super) async fn start(
-    config: &Config,
-    replica: &Replica,
-    cluster: &Cluster,
-    tasks: &mut JoinSet<()>,
-) {
-    replica.set_introducer(cluster.introducer(&config.server_url));
-    let search = Search {
-        cluster: cluster.clone(),
+/// Loads the replica's record of conflicting clusters, and makes it answer questions.
+pub(super) fn prepare(config: &Config, replica: &Replica, cluster: &Cluster) -> ConflictSearch {
+    let introducer = cluster.introducer(&config.server_url);
+    let host = Host {
         url: config.server_url.clone(),
-        configured: configured_places(config),
+        listener: config.listeners.client,
+        data_dir: config.cluster.data_dir.clone(),
     };
-    if !cluster.lineage().origins.is_empty() || cluster.state().node_count() == 0 {
-        search.ask(&search.places(), URL_QUESTIONS).await;
+    let search = ConflictSearch::new(cluster, peers(config), Arc::new(host));
+    replica.set_introducer(introducer);
+    search
+}
+
+fn peers(config: &Config) -> Vec<String> {
+    config.cluster.peers.iter().map(ToString::to_string).collect()
+}
+
+async fn ask(url: &ServerUrl, route: &Route, question: Vec<u8>) -> Option<Bytes> {
+    match route {
+        Route::Url(ip) => Box::pin(ask_url(url, *ip, question)).await,
+        Route::Peer(addr) => ask_introduction(addr, question, CREATION_TIMEOUT).await,
     }
-    tasks.spawn(search.run());
 }
 
-fn configured_places(config: &Config) -> Vec<Place> {
-    let peers = config.cluster.peers.iter().map(|peer| Place::Peer(peer.to_string()));
-    peers.chain([Place::Url]).collect()
-}
-
-/// Questions of a running replica.
-struct Search {
-    cluster: Cluster,
+/// Network and disk of this replica.
+struct Host {
     url: ServerUrl,
-    configured: Vec<Place>,
+    listener: SocketAddr,
+    data_dir: PathBuf,
 }
 
-impl Search {
-    async fn run(self) {
-        let mut interval = INTERVAL_MIN;
-        let mut due = Instant::now();
-        loop {
-            next_tick(INTERVAL_MIN).await;
-            if self.cluster.conflict_count() > 0 {
-                (interval, due) = (INTERVAL_MIN, Instant::now());
+impl Host {
+    /// Returns true if the URL's port at `ip` is this replica's own listener. That does not answer
+    /// during the start, which would therefore wait for its whole time limit.
+    fn is_own(&self, ip: IpAddr) -> bool {
+        let bound = self.listener.ip();
+        self.listener.port() == self.url.port()
+            && (bound == ip || (bound.is_unspecified() && is_local(ip)))
+    }
+}
+
+impl ConflictIo for Host {
+    fn resolve_url(&self) -> BoxFuture<'_, Vec<IpAddr>> {
+        Box::pin(async move {
+            let mut ips = resolve_url(&self.url).await;
+            ips.retain(|ip| !self.is_own(*ip));
+            ips
+        })
+    }
+
+    fn ask(&self, route: Route, question: Vec<u8>) -> BoxFuture<'_, Option<Bytes>> {
+        Box::pin(async move { ask(&self.url, &route, question).await })
+    }
+
+    fn load(&self) -> Option<Vec<u8>> {
+        match fs::read(self.data_dir.join(RECORD_FILE)) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                tracing::warn!(%error, "cannot read the record of conflicting clusters");
+                None
             }
-            let mut places = self.places();
-            if Instant::now() < due {
-                places.retain(|place| matches!(place, Place::Member(_)));
-                self.ask(&places, 0).await;
-                continue;
-            }
-            let questions = if interval == INTERVAL_MIN { URL_QUESTIONS } else { 1 };
-            self.ask(&places, questions).await;
-            self.cluster.forget_old_conflicts();
-            interval = INTERVAL_MAX.min(interval * 2);
-            due = Instant::now() + interval;
+            read => read.ok(),
         }
     }
 
-    /// Returns all places except the addresses at which members respond.
-    fn places(&self) -> Vec<Place> {
-        let members = self.cluster.status().members;
-        let is_free =
-            |addr: &String| !members.iter().any(|member| member.reachable && member.addr == *addr);
-        let silent = members.iter().map(|member| member.addr.clone()).filter(is_free);
-        let former = self.cluster.lineage().former_addrs.into_iter().filter(is_free);
-        let mut places = self.configured.clone();
-        places.retain(|place| !matches!(place, Place::Peer(addr) if !is_free(addr)));
-        places.extend(silent.map(Place::Member));
-        places.extend(former.map(Place::FormerMember));
-        places
-    }
-
-    async fn ask(&self, places: &[Place], url_questions: usize) {
-        let meet = |place: Place, route: Route| async move {
-            let ask = |question| route.ask(&self.url, question);
-            self.cluster.meet(&place, ask).await;
-        };
-        // The answers up to the timeout count.
-        let _ = timeout(ROUND_TIMEOUT, visit(&self.url, places, url_questions, meet)).await;
+    fn store(&self, record: Vec<u8>) -> BoxFuture<'_, io::Result<()>> {
+        let dir = self.data_dir.clone();
+        Box::pin(async move {
+            spawn_blocking(move || write_record(&dir, &record)).await.map_err(io::Error::other)?
+        })
     }
 }
 
-/// Calls `ask` concurrently for each peer address, and `url_questions` times for each address of
-/// the URL.
-async fn visit<F: Future<Output = ()>>(
-    url: &ServerUrl,
-    places: &[Place],
-    url_questions: usize,
-    ask: impl Fn(Place, Route) -> F,
-) {
-    let mut at_peers = Vec::new();
-    for place in places {
-        if let Place::Peer(addr) | Place::Member(addr) | Place::FormerMember(addr) = place {
-            at_peers.push(ask(place.clone(), Route::Peer(addr.clone())));
-        }
-    }
-    let at_url = async {
-        if places.contains(&Place::Url) {
-            let ips = resolve_url(url).await.repeat(url_questions);
-            join_all(ips.into_iter().map(|ip| ask(Place::Url, Route::Url(ip)))).await;
-        }
-    };
-    join(join_all(at_peers), at_url).await;
+/// Returns true if this host has the address: it is then the source of packets to itself.
+fn is_local(ip: IpAddr) -> bool {
+    let any = if ip.is_ipv4() { "0.0.0.0:0" } else { "[::]:0" };
+    let source = UdpSocket::bind(any).and_then(|socket| {
+        // This selects a route, and sends nothing.
+        socket.connect((ip, 1))?;
+        socket.local_addr()
+    });
+    ip.is_loopback() || source.is_ok_and(|source| source.ip() == ip)
 }
 
-/// Destination of one question.
-enum Route {
-    /// An address of `server_url`.
-    Url(IpAddr),
-    /// A peer port.
-    Peer(String),
-}
-
-impl Route {
-    async fn ask(&self, url: &ServerUrl, question: Vec<u8>) -> Option<Bytes> {
-        match self {
-            Self::Url(ip) => Box::pin(ask_url(url, *ip, question)).await,
-            Self::Peer(addr) => ask_introduction(addr, question, CREATION_TIMEOUT).await,
-        }
-    }
-
-    fn name(&self, url: &ServerUrl) -> String {
-        match self {
-            Self::Url(_) => url.to_string(),
-            Self::Peer(addr) => addr.clone(),
-        }
-    }
+fn write_record(dir: &Path, record: &[u8]) -> io::Result<()> {
+    let path = dir.join(RECORD_FILE);
+    let temporary = path.with_extension("tmp");
+    let mut file = File::create(&temporary)?;
+    file.write_all(record)?;
+    file.sync_all()?;
+    fs::rename(temporary, path)?;
+    File::open(dir)?.sync_all()
 }
 
 #[cfg(test)]
@@ -214,6 +187,7 @@ mod tests {
     use hydrascale_config::Environment;
     use hydrascale_control::INTRODUCTION_PATH;
     use tokio::net::TcpListener;
+    use tokio::task::JoinSet;
 
     use super::*;
 

@@ -82,6 +82,7 @@ impl RunningReplica {
     ) -> Result<Self, ServeError> {
         let mut startup = Startup::new(config, &replica, machine)?;
         let Startup { reloader, cluster, tasks, .. } = &mut startup;
+        let search = conflicts::prepare(config, &replica, cluster);
         let outage_recorder = outage_record::start(reloader, &replica, cluster, tasks);
         // Relay and STUN start before the replica has caught up: clients without a direct path need
         // them most.
@@ -89,7 +90,8 @@ impl RunningReplica {
         let handle = relay.handle();
         let stun = StunServer::start(listeners.stun, &handle.health(), handle.identity());
         let background = startup.spawn_background(&handle)?;
-        conflicts::start(config, &replica, &startup.cluster, &mut startup.tasks).await;
+        search.ask_at_start().await;
+        startup.tasks.spawn(search.run());
         let tls = reload.client_tls.as_ref().map(ClientTls::acceptor);
         let clients = startup.serve_clients(listeners.clients, tls, &background.acme, &handle)?;
         startup.spawn_mesh(&clients, &handle);

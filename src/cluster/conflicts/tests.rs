@@ -1,61 +1,153 @@
-//! The exchange between clusters in one process.
+//! Clusters in one process that search for each other.
 
+use std::collections::BTreeMap;
 use std::future::ready;
+use std::net::IpAddr;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
+use hydrascale_proto::raft::v1::Fork;
 use hydrascale_proto::state::v1::InitTailnet;
 use hydrascale_state::testing::init;
-use hydrascale_types::{ReplicaId, Timestamp};
+use hydrascale_types::{FindingCode, ReplicaId, Timestamp};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
 
-use super::verdict::SIGHTING_LIFETIME;
 use super::*;
-use crate::LocalControl;
+use crate::testing::op;
+use crate::{AuditEvent, LocalControl};
 
 const URL: &str = "https://hs.test";
+const SECOND: Duration = Duration::from_secs(1);
 
-/// Returns a cluster whose secret consists of `pepper`. Of two such clusters, the lower id serves.
-async fn cluster(id: &str, url: &str, pepper: u8) -> (Cluster, LocalControl) {
-    let control = LocalControl::new(Timestamp::from_unix_ms(1_000_000));
-    control.set_cluster_id(id);
-    let cluster = control.handle(ReplicaId(1));
-    let secret_pepper = vec![pepper; 32].into();
-    let tailnet = InitTailnet { secret_pepper, ..init() };
-    cluster.ok(tailnet).await;
-    drop(cluster.introducer(&ServerUrl::parse(url).unwrap()));
-    (cluster, control)
-}
+#[tokio::test(start_paused = true)]
+async fn an_origin_that_boots_after_a_recovery_never_serves() {
+    let mut world = World::recovered().await;
+    world.start("c1").await;
+    world.change("c1", "ann").await;
+    world.start("o1").await;
+    assert_eq!(world.serving(), ["c1"]);
+    world.settle().await;
 
-async fn meet(caller: &Cluster, place: &Place, callee: &Cluster) {
-    let ask = |question: Vec<u8>| ready(callee.introduce(&question).map(Bytes::from));
-    caller.meet(place, ask).await;
-}
+    // Neither the loss of the winner nor a restart brings the old state back.
+    world.stop("c1");
+    world.settle().await;
+    world.stop("o1");
+    world.start("o1").await;
+    world.start("o2").await;
+    assert!(world.serving().is_empty());
 
-fn former() -> Place {
-    Place::FormerMember("r1:7443".to_owned())
+    world.get("o2").keep_cluster(None).await.unwrap();
+    world.settle().await;
+    world.start("c1").await;
+    assert_eq!(world.serving(), ["o1", "o2"]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_meeting_alarms_both_sides_and_stops_one_until_the_other_is_gone() {
-    let (first, _) = cluster("a", URL, 1).await;
-    let (second, _) = cluster("b", "https://HS.test:443", 1).await;
-    meet(&first, &former(), &second).await;
-    for (cluster, other) in [(&first, "b"), (&second, "a")] {
-        let warnings = cluster.report().warnings;
-        let expected = format!("another cluster, {other},");
-        let found = warnings.iter().filter(|warning| warning.starts_with(&expected));
-        assert_eq!(found.count(), 1, "{warnings:?}");
+async fn a_replica_without_a_quorum_remembers_the_recovered_cluster() {
+    let mut world = World::recovered().await;
+    world.origin.set_available(false);
+    world.start("c1").await;
+    world.start("o1").await;
+    world.stop("c1");
+    world.settle().await;
+    world.stop("o1");
+    world.start("o1").await;
+    world.origin.set_available(true);
+    world.start("o2").await;
+    assert!(world.serving().is_empty());
+    world.settle().await;
+    assert!(world.serving().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_at_an_unknown_address_tells_its_former_members() {
+    let mut world = World::recovered().await;
+    world.start("c2").await;
+    world.settle().await;
+    world.start("o1").await;
+    sleep(5 * SECOND).await;
+    assert_eq!(world.serving(), ["c2"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_used_clusters_serve_and_list_their_changes_until_one_is_kept() {
+    let mut world = World::recovered().await;
+    world.start("c1").await;
+    world.change("c1", "ann").await;
+    world.stop("c1");
+    world.start("o1").await;
+    world.start("o2").await;
+    world.change("o1", "bob").await;
+    world.start("c1").await;
+    world.settle().await;
+    assert_eq!(world.serving(), ["c1", "o1", "o2"]);
+    for (addr, user) in [("c1", "ann"), ("o1", "bob")] {
+        assert_eq!(world.get(addr).report().findings[0].code, FindingCode::ClusterConflict);
+        let changes = world.get(addr).conflicts().changes;
+        assert_eq!(Vec::from_iter(changes.into_iter().map(|change| change.target)), [user]);
     }
-    assert!(first.check_serving().is_ok() && second.check_serving().is_err());
-    assert!(first.outage().is_none() && second.outage().is_some());
-    tokio::time::advance(SIGHTING_LIFETIME).await;
-    second.forget_old_conflicts();
-    assert!(second.check_serving().is_ok() && second.conflict_count() == 0);
+    world.get("o1").keep_cluster(Some("unknown")).await.unwrap_err();
+    for (addr, survivor, serving) in [
+        ("c1", "copy", &["c1"][..]),
+        ("o1", "origin", &["o1", "o2"]),
+        ("o2", "copy", &["c1"]),
+        ("c1", "origin", &["o1", "o2"]),
+    ] {
+        world.get(addr).keep_cluster(Some(survivor)).await.unwrap();
+        world.settle().await;
+        assert_eq!(world.serving(), serving, "{survivor} kept on {addr}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn clusters_that_concede_to_each_other_at_once_do_not_both_stay_down() {
+    let mut world = World::recovered().await;
+    world.start("c1").await;
+    world.start("o1").await;
+    world.get("c1").keep_cluster(Some("origin")).await.unwrap();
+    world.get("o1").keep_cluster(Some("copy")).await.unwrap();
+    world.settle().await;
+    assert_eq!(world.serving().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stolen_backup_stops_no_running_origin_even_after_a_restart() {
+    let mut world = World::recovered().await;
+    world.start("o1").await;
+    world.settle().await;
+    world.recover();
+    world.start("c2").await;
+    world.change("c2", "thief").await;
+    world.settle().await;
+    world.stop("o1");
+    world.start("o1").await;
+    world.settle().await;
+    assert_eq!(world.serving(), ["c2", "o1"]);
+    world.get("c2").keep_cluster(None).await.unwrap();
+    world.settle().await;
+    assert_eq!(world.serving(), ["c2", "o1"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_empty_cluster_beside_old_backups_serves_only_after_it_is_kept() {
+    let mut world = World::recovered().await;
+    world.start("o1").await;
+    world.start("o2").await;
+    world.settle().await;
+    world.get("o1").note_backups_of("lost");
+    world.settle().await;
+    assert!(world.serving().is_empty());
+    assert_eq!(world.get("o2").report().findings[0].code, FindingCode::ClusterEmptyBesideBackups);
+    world.get("o2").keep_cluster(None).await.unwrap();
+    world.settle().await;
+    assert_eq!(world.serving(), ["o1", "o2"]);
 }
 
 #[tokio::test]
 async fn a_drill_under_another_url_is_left_alone_unless_it_answers_at_this_one() {
-    let (origin, _) = cluster("a", URL, 1).await;
-    let (drill, _) = cluster("b", "https://drill.test", 1).await;
+    let origin = replica(&log("a", 1).await, URL);
+    let drill = replica(&log("b", 1).await, "https://drill.test");
     meet(&drill, &former(), &origin).await;
     meet(&origin, &Place::Url, &origin).await;
     assert_eq!((origin.conflict_count(), drill.conflict_count()), (0, 0));
@@ -65,8 +157,8 @@ async fn a_drill_under_another_url_is_left_alone_unless_it_answers_at_this_one()
 
 #[tokio::test]
 async fn a_stranger_counts_only_at_a_configured_place_or_at_the_address_of_a_member() {
-    let (stranger, _) = cluster("a", URL, 2).await;
-    let (own, _) = cluster("b", URL, 1).await;
+    let stranger = replica(&log("a", 2).await, "https://HS.test:443");
+    let own = replica(&log("b", 1).await, URL);
     meet(&own, &former(), &stranger).await;
     meet(&stranger, &Place::Url, &own).await;
     assert_eq!(own.conflict_count(), 0);
@@ -78,10 +170,12 @@ async fn a_stranger_counts_only_at_a_configured_place_or_at_the_address_of_a_mem
 
 #[tokio::test]
 async fn recorded_and_forged_messages_raise_no_alarm() {
-    let (origin, _) = cluster("a", URL, 1).await;
-    let (copy, control) = cluster("b", URL, 1).await;
+    let origin = replica(&log("a", 1).await, URL);
+    let control = log("b", 1).await;
+    let copy = replica(&control, URL);
     let recorded = Bytes::from(origin.introduce(&anonymous_question()).unwrap());
-    copy.meet(&former(), |_| ready(Some(recorded.clone()))).await;
+    let replaying = Host { replayed: Some(recorded.clone()), ..Host::default() };
+    copy.meet(&replaying, &former(), Route::Peer(String::new())).await;
     let mut reflected = Question {
         caller: Signed::decode(recorded).ok(),
         answered_at_ms: copy.now().unix_ms(),
@@ -89,7 +183,7 @@ async fn recorded_and_forged_messages_raise_no_alarm() {
     };
     copy.introduce(&reflected.encode_to_vec());
     let context = call_context("b", &reflected);
-    reflected.caller = Some(origin.sign(&origin.introduction().unwrap(), &context));
+    reflected.caller = Some(origin.sign(&origin.introduction(), &context));
     control.advance(Duration::from_millis(2 * CALL_VALID_MS));
     copy.introduce(&reflected.encode_to_vec());
     assert_eq!(copy.conflict_count(), 0);
@@ -100,4 +194,153 @@ fn the_answer_of_another_program_is_no_introduction() {
     for answer in ["", "404 page not found", "<html></html>", r#"{"status":"pass"}"#] {
         assert_eq!(read_introduction(answer.as_bytes()), None);
     }
+}
+
+/// Running replicas by their addresses.
+type Network = Arc<Mutex<BTreeMap<&'static str, Cluster>>>;
+
+#[derive(Default)]
+struct Host {
+    network: Network,
+    record: Mutex<Option<Vec<u8>>>,
+    /// Answer from addresses without a replica.
+    replayed: Option<Bytes>,
+}
+
+impl ConflictIo for Host {
+    fn resolve_url(&self) -> BoxFuture<'_, Vec<IpAddr>> {
+        Box::pin(ready(Vec::new()))
+    }
+
+    fn ask(&self, route: Route, question: Vec<u8>) -> BoxFuture<'_, Option<Bytes>> {
+        let Route::Peer(addr) = route else { unreachable!("the URL has no address") };
+        let callee = self.network.lock().get(addr.as_str()).cloned();
+        let answer = callee.and_then(|callee| callee.introduce(&question)).map(Bytes::from);
+        Box::pin(ready(answer.or_else(|| self.replayed.clone())))
+    }
+
+    fn load(&self) -> Option<Vec<u8>> {
+        self.record.lock().clone()
+    }
+
+    fn store(&self, record: Vec<u8>) -> BoxFuture<'_, io::Result<()>> {
+        *self.record.lock() = Some(record);
+        Box::pin(ready(Ok(())))
+    }
+}
+
+/// An origin at `o1` and `o2`, and its copy at `c1` and `c2`. The origin knows the address `c1`.
+struct World {
+    origin: LocalControl,
+    copy: LocalControl,
+    network: Network,
+    hosts: BTreeMap<&'static str, Arc<Host>>,
+    searches: BTreeMap<&'static str, JoinSet<()>>,
+}
+
+impl World {
+    async fn recovered() -> Self {
+        let origin = log("origin", 1).await;
+        origin.join(ReplicaId(2)).await.unwrap();
+        origin.set_addresses(&["o1", "o2"]);
+        let mut world = Self {
+            copy: origin.fork(),
+            origin,
+            network: Network::default(),
+            hosts: BTreeMap::new(),
+            searches: BTreeMap::new(),
+        };
+        world.recover();
+        world
+    }
+
+    fn recover(&mut self) {
+        let now_ms = self.origin.now().unix_ms();
+        self.copy = self.origin.fork();
+        self.copy.set_cluster_id("copy");
+        self.copy.set_addresses(&["c1", "c2"]);
+        self.copy.set_lineage(Lineage {
+            created_at_ms: Some(now_ms),
+            origins: vec!["origin".to_owned()],
+            forks: vec![Fork { state_at_ms: now_ms, created_at_ms: now_ms, is_drill: false }],
+            former_addrs: vec!["o1".to_owned(), "o2".to_owned()],
+        });
+        self.advance_clocks();
+    }
+
+    async fn start(&mut self, addr: &'static str) {
+        let control = if addr.starts_with('o') { &self.origin } else { &self.copy };
+        let cluster = control.handle(ReplicaId(addr[1..].parse().unwrap()));
+        drop(cluster.introducer(&ServerUrl::parse(URL).unwrap()));
+        let network = Arc::clone(&self.network);
+        let host =
+            self.hosts.entry(addr).or_insert_with(|| Arc::new(Host { network, ..Host::default() }));
+        let search = ConflictSearch::new(&cluster, vec!["c1".to_owned()], host.clone());
+        self.network.lock().insert(addr, cluster);
+        search.ask_at_start().await;
+        self.searches.entry(addr).or_default().spawn(search.run());
+    }
+
+    fn stop(&mut self, addr: &str) {
+        self.searches.remove(addr);
+        self.network.lock().remove(addr);
+    }
+
+    fn get(&self, addr: &str) -> Cluster {
+        self.network.lock()[addr].clone()
+    }
+
+    async fn change(&self, addr: &str, user: &str) {
+        let event = AuditEvent {
+            actor: "admin".to_owned(),
+            source: None,
+            action: "user.create".to_owned(),
+            target: user.to_owned(),
+        };
+        self.get(addr).propose_audited(op::create_user(user), event).await.unwrap();
+    }
+
+    /// Runs for longer than a sighting counts.
+    async fn settle(&self) {
+        for _ in 0..2 * SIGHTING_LIFETIME.as_secs() {
+            sleep(SECOND).await;
+            self.advance_clocks();
+        }
+    }
+
+    fn advance_clocks(&self) {
+        self.origin.advance(SECOND);
+        self.copy.advance(SECOND);
+    }
+
+    fn serving(&self) -> Vec<&'static str> {
+        let network = self.network.lock();
+        let serving = network.iter().filter(|(_, cluster)| cluster.halted().is_none());
+        serving.map(|(addr, _)| *addr).collect()
+    }
+}
+
+/// Returns the log of an empty cluster whose secret consists of `pepper`.
+async fn log(id: &str, pepper: u8) -> LocalControl {
+    let control = LocalControl::new(Timestamp::from_unix_ms(1_000_000));
+    control.set_cluster_id(id);
+    let secret_pepper = vec![pepper; 32].into();
+    control.handle(ReplicaId(1)).ok(InitTailnet { secret_pepper, ..init() }).await;
+    control
+}
+
+fn replica(control: &LocalControl, url: &str) -> Cluster {
+    let cluster = control.handle(ReplicaId(1));
+    drop(cluster.introducer(&ServerUrl::parse(url).unwrap()));
+    cluster
+}
+
+async fn meet(caller: &Cluster, place: &Place, callee: &Cluster) {
+    let host = Host::default();
+    host.network.lock().insert("callee", callee.clone());
+    caller.meet(&host, place, Route::Peer("callee".to_owned())).await;
+}
+
+fn former() -> Place {
+    Place::FormerMember("r1:7443".to_owned())
 }

@@ -1,218 +1,112 @@
-//! Decides which of two clusters under one URL serves, and what operators are told.
+//! What operators are told about conflicting clusters. No text advises deleting data: either
+//! cluster may have the only copy of a change.
 
-use std::cmp::Reverse;
-use std::collections::BTreeSet;
-use std::time::Duration;
+use hydrascale_proto::introduction::v1::{Concession, Ground, Introduction};
+use hydrascale_types::{Finding, FindingCode, Timestamp};
 
-use hydrascale_proto::introduction::v1::Introduction;
-use hydrascale_types::{Finding, FindingCode};
-use tokio::time::Instant;
+use super::knowledge::{Knowledge, Sighting};
+use super::rules;
 
-/// Time for which a sighting counts. It outlasts some missed questions, and an election in the
-/// other cluster.
-pub(super) const SIGHTING_LIFETIME: Duration = Duration::from_secs(15);
-/// Maximum number of stored sightings; the least trusted ones are dropped.
-const SIGHTINGS_MAX: usize = 16;
-
-/// Reason to believe an introduction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Trust {
-    /// It came from the address of a member, without a proof. It causes only a warning.
-    Unproven,
-    /// It came from a place that the configuration names, without a proof.
-    Configured,
-    /// Its sender has the tailnet's secret.
-    Proven,
-}
-
-/// Introduction of a conflicting cluster.
-pub(super) struct Sighting {
-    pub(super) other: Introduction,
-    pub(super) trust: Trust,
-    /// Place as a part of a sentence; empty if the other cluster has called.
-    pub(super) at: String,
-    pub(super) seen: Instant,
-}
-
-/// Recent sightings, the strongest first. A replica of a conflicting cluster that lacks the quorum
-/// or the proof does not hide another one that has them.
-#[derive(Default)]
-pub(super) struct Sightings(Vec<Sighting>);
-
-/// Consequences of the sightings, with one finding for each conflicting cluster.
+/// One finding for each conflicting cluster.
 #[derive(Default)]
 pub(super) struct Verdict {
     /// Reason and remedy if this cluster must not serve.
     pub(super) yields: Option<Finding>,
-    pub(super) warnings: Vec<Finding>,
+    warnings: Vec<Finding>,
 }
 
 impl Verdict {
+    pub(super) fn new(knowledge: &Knowledge, own: &Introduction) -> Self {
+        let concession = knowledge.concession(own);
+        let winner = concession.as_ref().map(|concession| &concession.winner);
+        let others =
+            knowledge.sightings().filter(|sighting| Some(&sighting.other.cluster_id) != winner);
+        Self {
+            yields: concession.as_ref().map(|concession| displaced(knowledge, own, concession)),
+            warnings: others.map(|sighting| conflict(own, sighting)).collect(),
+        }
+    }
+
     pub(super) fn findings(&self) -> impl Iterator<Item = &Finding> {
         self.yields.iter().chain(&self.warnings)
     }
 }
 
-impl Sightings {
-    pub(super) fn add(&mut self, mut new: Sighting) {
-        let is_same = |old: &Sighting| {
-            old.other.cluster_id == new.other.cluster_id && old.strength() == new.strength()
-        };
-        if let Some(index) = self.0.iter().position(is_same) {
-            // The first known place stays, so that the text does not change at each sighting.
-            let old = self.0.remove(index);
-            if !old.at.is_empty() {
-                new.at = old.at;
-            }
+fn displaced(knowledge: &Knowledge, own: &Introduction, concession: &Concession) -> Finding {
+    let winner = &concession.winner;
+    let subject = format!("cluster {winner}");
+    let reason = match concession.ground() {
+        Ground::Unused => "users have changed nothing in this cluster",
+        Ground::Superseded => "that cluster was restored or recovered to replace this one",
+        Ground::Chosen => "an operator has chosen that cluster",
+        Ground::Backups => {
+            let problem = format!(
+                "this cluster is new and empty, but its backup location has backups of another \
+                 cluster, {winner}; this replica serves no clients"
+            );
+            return Finding::new(FindingCode::ClusterEmptyBesideBackups, subject, problem);
         }
-        self.0.push(new);
-        self.0.sort_by_cached_key(|sighting| {
-            (Reverse(sighting.strength()), sighting.other.cluster_id.clone())
-        });
-        self.0.truncate(SIGHTINGS_MAX);
-    }
-
-    pub(super) fn forget_old(&mut self, now: Instant) {
-        self.0.retain(|sighting| now < sighting.seen + SIGHTING_LIFETIME);
-    }
-
-    pub(super) fn verdict(&self, own: &Introduction) -> Verdict {
-        let winner = self.0.iter().find(|sighting| sighting.displaces(own));
-        let mut named = BTreeSet::from_iter(winner.map(|sighting| &sighting.other.cluster_id));
-        let others = self.0.iter().filter(|sighting| named.insert(&sighting.other.cluster_id));
-        Verdict {
-            yields: winner.map(|sighting| sighting.describe(own)),
-            warnings: others.map(|sighting| sighting.describe(own)).collect(),
-        }
-    }
-}
-
-impl Sighting {
-    fn strength(&self) -> (Trust, bool) {
-        (self.trust, self.other.has_quorum)
-    }
-
-    /// Returns true if the cluster `own` must leave the clients to the sighted cluster.
-    fn displaces(&self, own: &Introduction) -> bool {
-        let is_believed = match self.trust {
-            Trust::Proven => true,
-            // Control of the way to the URL must not be enough to stop an established cluster.
-            Trust::Configured => !own.has_nodes || own.voters <= 1,
-            Trust::Unproven => false,
-        };
-        is_believed && self.other.has_quorum && precedes(&self.other, own)
-    }
-
-    /// Returns the warning. It never advises deleting data: either cluster may have the only copy
-    /// of a change.
-    fn describe(&self, own: &Introduction) -> Finding {
-        let Self { other, at, .. } = self;
-        let relation = if own.origins.contains(&other.cluster_id) {
-            "; this cluster was restored or recovered from it"
-        } else if other.origins.contains(&own.cluster_id) {
-            "; it was restored or recovered from this cluster"
-        } else {
-            ""
-        };
-        let subject = format!("cluster {}", other.cluster_id);
-        let sighting = format!(
-            "another cluster, {}, answers{at} and also serves {}{relation}",
-            other.cluster_id, own.server_url
-        );
-        if self.displaces(own) {
-            let effect = "this replica serves no clients while that cluster has a quorum";
-            Finding::new(FindingCode::ClusterDisplaced, subject, format!("{sighting}; {effect}"))
-        } else if !own.has_quorum && other.has_quorum {
-            let problem = format!("{sighting}; only that cluster has a quorum");
-            let remedy =
-                "if it is the one to keep, stop this replica, and join its host to that cluster";
-            Finding::new(FindingCode::ClusterConflict, subject, problem).with_remedy(remedy)
-        } else {
-            Finding::new(FindingCode::ClusterConflict, subject, sighting)
-        }
-    }
-}
-
-/// Returns true if `one` has the better claim to the URL. Clocks may be wrong, so the time of the
-/// creation decides only if nothing else does.
-fn precedes(one: &Introduction, other: &Introduction) -> bool {
-    let rank = |cluster: &Introduction, compared: &Introduction| {
-        let is_origin = compared.origins.contains(&cluster.cluster_id);
-        let age = Reverse((cluster.created_at_ms, cluster.cluster_id.clone()));
-        (is_origin, cluster.has_nodes, cluster.voters, age)
     };
-    rank(one, other) > rank(other, one)
+    let seen = match knowledge.sighting(winner) {
+        Some(sighting) => format!("answers{}", sighting.at),
+        None => "does not answer now".to_owned(),
+    };
+    let problem = format!(
+        "another cluster, {winner}, has taken over {} and {seen}; this replica serves no clients, \
+         because {reason}{}",
+        own.server_url,
+        unshared_changes("this", own, concession.parted_at_ms)
+    );
+    Finding::new(FindingCode::ClusterDisplaced, subject, problem)
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn cluster(id: &str, created_at_ms: i64, origins: &[&str]) -> Introduction {
-        Introduction {
-            cluster_id: id.to_owned(),
-            origins: origins.iter().map(|origin| (*origin).to_owned()).collect(),
-            created_at_ms,
-            voters: 1,
-            has_nodes: true,
-            has_quorum: true,
-            ..Introduction::default()
-        }
+fn conflict(own: &Introduction, sighting: &Sighting) -> Finding {
+    let Sighting { other, at, .. } = sighting;
+    let id = &other.cluster_id;
+    let relation = if own.origins.contains(id) {
+        "; this cluster was restored or recovered from it"
+    } else if other.origins.contains(&own.cluster_id) {
+        "; it was restored or recovered from this cluster"
+    } else {
+        ""
+    };
+    let has_yielded = rules::concession(other).is_some();
+    let activity = match (has_yielded, other.has_quorum) {
+        (true, _) => "has stopped serving",
+        (false, true) => "also serves",
+        (false, false) => "has no quorum, but is configured for",
+    };
+    let parted_at_ms = rules::parted_at_ms(own, other);
+    let problem = format!(
+        "another cluster, {id}, answers{at} and {activity} {}{relation}{}{}",
+        own.server_url,
+        unshared_changes("this", own, parted_at_ms),
+        unshared_changes("that", other, parted_at_ms)
+    );
+    let finding = Finding::new(FindingCode::ClusterConflict, format!("cluster {id}"), problem);
+    if has_yielded {
+        return finding.with_remedy(
+            "list its changes with `cluster conflicts` there; then stop its replicas, move their \
+             data directories aside, and join their hosts to the cluster that serves",
+        );
     }
-
-    fn sighting(other: &Introduction, trust: Trust) -> Sighting {
-        Sighting { other: other.clone(), trust, at: String::new(), seen: Instant::now() }
+    match rules::choice_between(own, other) {
+        Some(choice) => finding.with_remedy(format!(
+            "cluster {0} was chosen; if the other one still serves, run `cluster keep {0}` on it, \
+             or stop its replicas",
+            choice.survivor
+        )),
+        None => finding,
     }
+}
 
-    fn yields(own: &Introduction, other: &Introduction, trust: Trust) -> bool {
-        sighting(other, trust).displaces(own)
-    }
-
-    #[test]
-    fn exactly_the_copy_or_the_empty_tailnet_yields_whatever_the_clock_of_the_origin_was() {
-        let origin = cluster("origin", 9000, &[]);
-        let mut grown_copy = cluster("copy", 1, &["between", "origin"]);
-        grown_copy.voters = 3;
-        let mut empty = cluster("empty", 1, &[]);
-        (empty.has_nodes, empty.voters) = (false, 3);
-        let [first, second] = [("b", 1), ("a", 2)].map(|(id, at)| cluster(id, at, &["origin"]));
-        let mut grown_second = second.clone();
-        grown_second.voters = 2;
-        let simultaneous = cluster("c", 1, &["origin"]);
-        for (serving, yielding) in [
-            (&origin, &grown_copy),
-            (&origin, &empty),
-            (&first, &second),
-            (&grown_second, &first),
-            (&first, &simultaneous),
-        ] {
-            assert!(yields(yielding, serving, Trust::Proven), "{yielding:?}");
-            assert!(!yields(serving, yielding, Trust::Proven), "{serving:?}");
-        }
-    }
-
-    #[test]
-    fn a_leftover_without_a_quorum_stops_no_copy_and_hides_no_quorum() {
-        let origin = cluster("origin", 1, &[]);
-        let copy = cluster("copy", 2, &["origin"]);
-        let mut leftover = origin.clone();
-        leftover.has_quorum = false;
-        let mut sightings = Sightings::default();
-        for (other, yields) in [(&leftover, false), (&origin, true), (&leftover, true)] {
-            sightings.add(sighting(other, Trust::Proven));
-            let verdict = sightings.verdict(&copy);
-            assert_eq!(verdict.yields.is_some(), yields);
-            assert_eq!(verdict.findings().count(), 1);
-        }
-    }
-
-    #[test]
-    fn a_claim_without_proof_stops_no_established_cluster() {
-        let (mut own, mut claim) = (cluster("own", 2, &[]), cluster("claim", 1, &[]));
-        claim.voters = 9;
-        assert!(yields(&own, &claim, Trust::Configured));
-        assert!(!yields(&own, &claim, Trust::Unproven));
-        own.voters = 3;
-        assert!(!yields(&own, &claim, Trust::Configured));
+fn unshared_changes(which: &str, cluster: &Introduction, parted_at_ms: i64) -> String {
+    match parted_at_ms {
+        _ if !rules::has_changed_since(cluster, parted_at_ms) => String::new(),
+        ..=0 => format!("; {which} cluster has changes of its own"),
+        at_ms => format!(
+            "; {which} cluster has changes of its own since {}",
+            Timestamp::from_unix_ms(at_ms)
+        ),
     }
 }

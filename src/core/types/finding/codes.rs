@@ -117,11 +117,18 @@ codes! {
         "start or undrain a voter with that cluster.zone, or change cluster.preferred_leader_zone";
     /// Another cluster serves the same URL.
     ClusterConflict = "cluster_conflict", Warning,
-        "stop the replicas of that cluster, and join their hosts to this one (`cluster replace`)";
+        "compare the changes with `cluster conflicts` on both clusters, then run `cluster keep` \
+         on the one that is to serve";
     /// This replica serves no clients, because another cluster with the same URL takes precedence.
     ClusterDisplaced = "cluster_displaced", Error,
-        "stop this replica, and join its host to that cluster (`cluster replace` there); to keep \
-         this cluster instead, stop all replicas of that one";
+        "list this cluster's changes with `cluster conflicts`; then stop this replica, move its \
+         data directory aside, and join its host to that cluster; to serve from this cluster \
+         instead, run `cluster keep` on this host";
+    /// This replica serves no clients, because its cluster was created empty beside older backups.
+    ClusterEmptyBesideBackups = "cluster_empty_beside_backups", Error,
+        "stop all replicas, then mount their old data directories, or move the new ones aside and \
+         run `backup restore`; to start with an empty tailnet instead, run `cluster keep` on this \
+         host";
     /// The replicas run different versions.
     VersionsDiffer = "versions_differ", Warning,
         "finish the upgrade soon (`cluster upgrade status`)";
