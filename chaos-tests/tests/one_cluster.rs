@@ -32,6 +32,11 @@ pub(crate) fn group() -> Group {
     ];
     Group::new("one_cluster").ci(ci).release([
         scenario(
+            "old replicas that boot after a recovery yield until they are kept",
+            SERVER,
+            |context| superseded(context).boxed_local(),
+        ),
+        scenario(
             "of the restores of one backup on each replica only one serves",
             SERVER,
             |context| on_each(context).boxed_local(),
@@ -125,12 +130,43 @@ async fn beside(context: Context) -> Result<()> {
     let cluster = &mut tailnet.cluster;
     ensure!(cluster.replica(0)?.get("/node").await?.to_string().contains("second"));
 
-    // The copy takes over once its origin is lost.
+    // Only an operator lets the copy take over.
     for index in 0..2 {
         cluster.kill(index).await?;
     }
-    let took = cluster.wait_ready(2).await?;
-    context.measured("the copy is ready after its origin's end", format!("{took:.1?}"));
+    cluster.retry_command(2, &["cluster", "keep"]).await?;
+    cluster.wait_ready(2).await?;
+    cluster.check_alive()
+}
+
+async fn superseded(context: Context) -> Result<()> {
+    let mut cluster = Cluster::start(&context, 3).await?;
+    for index in 0..3 {
+        cluster.kill(index).await?;
+    }
+    cluster.replica(2)?.command(&["cluster", "recover", "--unsafe"]).await?;
+    cluster.up(2).await?;
+    cluster.retry_command(2, &["users", "create", "after"]).await?;
+    for index in 0..2 {
+        start_yielding(&mut cluster, index).await?;
+    }
+    wait_warning(&cluster, 2, "has stopped serving", true).await?;
+    cluster.wait_ready(2).await?;
+    let listed = cluster.retry_command(2, &["cluster", "conflicts"]).await?;
+    ensure!(listed["changes"][0]["action"] == "user.create", "{listed}");
+
+    // The old cluster stays down through a restart while the recovered one is down too.
+    for index in 0..3 {
+        cluster.kill(index).await?;
+    }
+    for index in 0..2 {
+        start_yielding(&mut cluster, index).await?;
+    }
+    cluster.retry_command(0, &["cluster", "keep"]).await?;
+    for index in 0..2 {
+        cluster.wait_ready(index).await?;
+    }
+    start_yielding(&mut cluster, 2).await?;
     cluster.check_alive()
 }
 

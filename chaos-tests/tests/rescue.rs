@@ -159,15 +159,12 @@ async fn recovered(context: Context) -> Result<()> {
 
     // A replica of the old cluster that starts again is informed of the new one.
     cluster.start_replica(2)?;
-    let mark = cluster.replica(2)?.log()?.mark();
-    let told = async || {
-        let replica = cluster.replica(2).ok()?;
-        let said =
-            replica.count_lines(mark, |line| line.contains("only that cluster has a quorum"));
-        (said > 0).then_some(())
-    };
-    wait::until("the old replica logs that another cluster has taken over", SETTLE_LIMIT, told)
-        .await?;
+    wait::until_ok("the old replica knows the new cluster", SETTLE_LIMIT, async || {
+        let warnings = cluster.status(2).await?["warnings"].to_string();
+        ensure!(warnings.contains("another cluster"), "{warnings}");
+        Ok(())
+    })
+    .await?;
     cluster.kill(2).await?;
     for index in [1, 2] {
         cluster.rejoin(index).await?;

@@ -42,6 +42,17 @@ pub const GET_CLUSTER_DIGEST: Endpoint<NoBody, Digest> =
         .openapi("getClusterDigest", "Compute a hash of the state")
         .expensive();
 
+pub const GET_CLUSTER_CONFLICTS: Endpoint<NoBody, ClusterConflicts> =
+    Endpoint::v1(Get, "/cluster/conflicts", Read(Secrets), "cluster.conflicts")
+        .openapi("getClusterConflicts", "List other clusters under this URL; needs no leader")
+        .without_leader()
+        .expensive();
+
+pub const KEEP_CLUSTER: Endpoint<KeepCluster, Empty> =
+    Endpoint::v1(Post, "/cluster/keep", Operate(Secrets), "cluster.keep")
+        .sentence("chose", "choose the cluster that serves the URL")
+        .openapi("keepCluster", "Choose the cluster that serves this URL");
+
 pub const GET_BACKUP: Endpoint<NoBody, File> =
     Endpoint::v1(Get, "/cluster/backup", Operate(Secrets), "cluster.backup")
         .sentence("started", "start a backup %")

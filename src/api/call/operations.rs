@@ -99,6 +99,10 @@ impl Operations<'_> {
         Ok(self.cluster.transfer_leadership(to).await?)
     }
 
+    pub(crate) async fn keep_cluster(&self, survivor: Option<&str>) -> ApiResult<()> {
+        Ok(self.cluster.keep_cluster(survivor).await?)
+    }
+
     pub(crate) async fn finalize_upgrade(&self) -> ApiResult<u32> {
         Ok(self.cluster.finalize_upgrade().await?)
     }

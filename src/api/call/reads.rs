@@ -3,7 +3,9 @@
 
 use std::sync::Arc;
 
-use hydrascale_api_types::cluster::{ClusterHistory, ClusterReport, UpgradeStatus};
+use hydrascale_api_types::cluster::{
+    ClusterConflicts, ClusterHistory, ClusterReport, UpgradeStatus,
+};
 use hydrascale_cluster::{Cluster, ProposeError};
 use hydrascale_config::{OidcConfig, PolicyMode};
 use hydrascale_maps::map_stream::MapStreams;
@@ -120,6 +122,10 @@ impl Call {
     /// Returns the findings about DNS profiles.
     pub(crate) async fn profile_warnings(&self, state: &State) -> Vec<Finding> {
         crate::v1::dns::profile_warnings(&self.api.cluster, state).await
+    }
+
+    pub(crate) fn conflicts(&self) -> ClusterConflicts {
+        self.whole_cluster().conflicts()
     }
 
     pub(crate) fn history(&self) -> ClusterHistory {

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use data_encoding::HEXLOWER;
 use hydrascale_api_types::cluster::{
-    self as endpoints, ClusterHistory, ClusterReport, CreateJoinToken, CreatedJoinToken, Digest,
-    JoinTokens,
+    self as endpoints, ClusterConflicts, ClusterHistory, ClusterReport, CreateJoinToken,
+    CreatedJoinToken, Digest, JoinTokens, KeepCluster,
 };
 use hydrascale_api_types::{Empty, NoBody};
 use hydrascale_cluster::Cluster;
@@ -36,6 +36,8 @@ pub(crate) fn routes() -> Routes {
         .serve(endpoints::GET_CLUSTER_STATUS, status)
         .serve(endpoints::GET_CLUSTER_HISTORY, history)
         .serve(endpoints::GET_CLUSTER_DIGEST, digest)
+        .serve(endpoints::GET_CLUSTER_CONFLICTS, conflicts)
+        .serve(endpoints::KEEP_CLUSTER, keep)
         .serve_raw(endpoints::GET_BACKUP, backup::get)
         .serve(endpoints::LIST_JOIN_TOKENS, list_join_tokens)
         .serve(endpoints::CREATE_JOIN_TOKEN, create_join_token)
@@ -86,6 +88,17 @@ async fn digest(call: Call, _: Path<0>, _: NoBody) -> ApiResult<Digest> {
     let tailnets = call.tailnets();
     let digest = run_blocking(move || HEXLOWER.encode(&tailnets.digest())).await?;
     Ok(Digest { digest })
+}
+
+/// Returns the other clusters under this URL, and the changes in all tailnets that they lack.
+async fn conflicts(call: Call, _: Path<0>, _: NoBody) -> ApiResult<ClusterConflicts> {
+    run_blocking(move || call.conflicts()).await
+}
+
+/// Chooses the cluster that serves this URL.
+async fn keep(call: Call, _: Path<0>, body: KeepCluster) -> ApiResult<Empty> {
+    call.operations()?.keep_cluster(body.cluster_id.as_deref()).await?;
+    Ok(Empty {})
 }
 
 /// Creates a one-time token for a new replica. Only this response contains the token.

@@ -1,5 +1,6 @@
 //! The `cluster` commands that change the members of a running cluster or show its status.
 
+mod conflicts;
 mod draining;
 mod follow;
 mod history;
@@ -78,6 +79,14 @@ pub enum ClusterCommand {
     Status,
     /// Show the leaders, outages and relayed traffic of the last hour
     History,
+    /// List other clusters under this URL, and the changes that only this cluster has
+    Conflicts,
+    /// Choose the cluster that serves this URL; also lets a cluster that has yielded serve again
+    Keep {
+        /// ID of the cluster to keep; by default this cluster
+        #[arg(value_name = "CLUSTER")]
+        survivor: Option<String>,
+    },
     /// Print a hash of the state, equal on replicas that have applied the same changes
     Digest,
 }
@@ -104,6 +113,8 @@ pub async fn run(command: ClusterCommand, context: &mut Context<'_, '_>) -> anyh
         ClusterCommand::Upgrade(command) => upgrade::run(command, context).await,
         ClusterCommand::Status => status::status(context).await,
         ClusterCommand::History => history::history(context).await,
+        ClusterCommand::Conflicts => conflicts::list(context).await,
+        ClusterCommand::Keep { survivor } => conflicts::keep(survivor, context).await,
         ClusterCommand::Digest => {
             let digest = context.api()?.call(GET_CLUSTER_DIGEST.call([])).await?;
             context.out.result(&digest.digest, &digest)

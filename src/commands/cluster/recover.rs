@@ -107,7 +107,8 @@ async fn finish(
         "Created cluster {cluster_id} as replica {replica} in {dir}, with all entries of the \
          log{limit}. The old store is in {kept}: delete it once you have checked that no data is \
          missing. Start the replica with `serve`, then join the other replicas with empty data \
-         directories. Never start a replica of the old cluster again"
+         directories. Replicas of the old cluster yield to this one if they can reach it, but \
+         keep them stopped if you can"
     );
     let members = [
         ("clusterId", cluster_id.as_str()),
