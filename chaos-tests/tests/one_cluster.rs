@@ -32,6 +32,11 @@ pub(crate) fn group() -> Group {
     ];
     Group::new("one_cluster").ci(ci).release([
         scenario(
+            "replicas that all start empty beside their backups do not serve",
+            SERVER,
+            |context| empty_beside_backups(context).boxed_local(),
+        ),
+        scenario(
             "old replicas that boot after a recovery yield until they are kept",
             SERVER,
             |context| superseded(context).boxed_local(),
@@ -167,6 +172,35 @@ async fn superseded(context: Context) -> Result<()> {
         cluster.wait_ready(index).await?;
     }
     start_yielding(&mut cluster, 2).await?;
+    cluster.check_alive()
+}
+
+async fn empty_beside_backups(context: Context) -> Result<()> {
+    let backups = context.scratch().join("backups");
+    let options = Options {
+        blocks: format!("backup: {{directory: {}}}\n", backups.display()).leak(),
+        ..Options::default()
+    };
+    let mut cluster = Cluster::form_with(&context, 3, options).await?;
+    wait::until("there is a backup", SETTLE_LIMIT, async || {
+        let mut files = fs::read_dir(&backups).ok()?.flatten();
+        files.find(|file| file.file_name().to_string_lossy().ends_with(".backup"))
+    })
+    .await?;
+    for index in 0..3 {
+        cluster.kill(index).await?;
+    }
+    for index in 0..3 {
+        cluster.start_empty(index)?;
+    }
+    for index in 0..3 {
+        wait_warning(&cluster, index, "new and empty", true).await?;
+        ensure!(cluster.replica(index)?.readiness().await?.status == 503);
+    }
+    cluster.retry_command(0, &["cluster", "keep"]).await?;
+    for index in 0..3 {
+        cluster.wait_ready(index).await?;
+    }
     cluster.check_alive()
 }
 

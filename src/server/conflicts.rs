@@ -1,6 +1,8 @@
 //! Search for other clusters under this `server_url`: before a cluster is created, and while a
 //! replica runs.
 
+pub(super) mod old_backups;
+
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::net::{IpAddr, SocketAddr, UdpSocket};

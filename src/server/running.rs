@@ -89,6 +89,7 @@ impl RunningReplica {
         let relay = startup.start_relay(listeners.relay)?;
         let handle = relay.handle();
         let stun = StunServer::start(listeners.stun, &handle.health(), handle.identity());
+        conflicts::old_backups::check(config, &startup.cluster).await;
         let background = startup.spawn_background(&handle)?;
         search.ask_at_start().await;
         startup.tasks.spawn(search.run());

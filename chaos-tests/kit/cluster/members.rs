@@ -71,7 +71,12 @@ impl Exit {
 impl Cluster {
     /// Starts `size` empty replicas at once, which form a cluster by themselves.
     pub async fn form(context: &Context, size: usize) -> Result<Self> {
-        let options = Options { expect: Some(size), ..Options::default() };
+        Self::form_with(context, size, Options::default()).await
+    }
+
+    /// Like [`Self::form`], with other options.
+    pub async fn form_with(context: &Context, size: usize, mut options: Options) -> Result<Self> {
+        options.expect = Some(size);
         let mut cluster = Self::prepare(context, &Program::Server.path(), size, options)?;
         let key_path = context.scratch().join(BOOTSTRAP_KEY);
         let key = key_path.to_str().context("the path is not valid UTF-8")?;
