@@ -69,6 +69,9 @@ fn rows_max(state: &State, table: &str) -> usize {
         "dns_challenges" | "funnel_records" => 16_384,
         "refused_clients" | "policy_references" | "running_time" => 1,
         "reservations" => 10_000,
+        "restore" => 1,
+        // They are limited in bytes, and deleted with their restore.
+        "restore_parts" => state.restore_in_progress().map_or(0, |_| usize::MAX),
         // Each row belongs to an entity or to one of its creators, which `creators.rs` checks.
         "creators" => usize::MAX,
         // One row has the counters.

@@ -5,6 +5,8 @@ mod cluster;
 mod log;
 mod netmaps;
 mod planted;
+#[cfg(test)]
+mod restores;
 mod series;
 mod tailnets;
 mod year;

@@ -20,6 +20,7 @@ mod nodes;
 mod policy;
 mod preconditions;
 pub mod reflect;
+mod restore;
 mod rights;
 mod services;
 mod tailnets;
@@ -92,6 +93,9 @@ commands! {
     UpdateTailnet 1 update_tailnet,
     DeleteTailnet 1 delete_tailnet,
     ReleaseTailnetName 1 release_tailnet_name,
+    RecreateTailnet 1 recreate_tailnet,
+    StageRestore 1 stage_restore,
+    CommitRestore 1 commit_restore,
 
     ReplicaUp 3 replica_up,
     ReplicaDown 2 replica_down,

@@ -42,7 +42,7 @@ fn each_command_succeeds_if_only_it_is_requested() {
         apply(200, next, |_| ()).never_applied().contains(&wanted)
     };
     // A seed may begin with a state that a command cannot change.
-    let always_fails = |wanted: &&&str| (0..3).all(|seed| fails(wanted, seed));
+    let always_fails = |wanted: &&&str| (0..8).all(|seed| fails(wanted, seed));
     let failed: Vec<_> = ALL.iter().filter(always_fails).collect();
     assert!(failed.is_empty(), "{failed:?} never succeeded");
 }

@@ -62,6 +62,8 @@ pub struct Change {
     pub alarms: bool,
     /// True if [`super::State::is_duplicated`] changed for a node that still exists.
     pub duplicates: bool,
+    /// True if a restore has brought deleted nodes back. A merged change may list them as removed.
+    pub revived_nodes: bool,
     /// Additional tailnets whose entry was created, changed or removed.
     pub tailnets: BTreeSet<TailnetId>,
 }
@@ -120,6 +122,7 @@ impl Change {
             services,
             alarms,
             duplicates,
+            revived_nodes,
             tailnets,
         } = later;
         for (id, change) in nodes {
@@ -147,6 +150,7 @@ impl Change {
         self.services |= services;
         self.alarms |= alarms;
         self.duplicates |= duplicates;
+        self.revived_nodes |= revived_nodes;
         self.tailnets.extend(tailnets);
     }
 

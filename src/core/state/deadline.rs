@@ -41,6 +41,8 @@ pub(super) enum Deadline {
     Tailnet(TailnetId),
     /// The router has worked for long enough since its failure: it can take its routes back.
     Failback(NodeId),
+    /// A committed restore continues, or an unfinished upload is discarded.
+    Restore,
     /// The node's key expires: its peers get a delta.
     Expiry(NodeId),
 }
@@ -90,6 +92,7 @@ impl Deadlines {
             | Deadline::Access(_)
             | Deadline::Tailnet(_)
             | Deadline::Failback(_)
+            | Deadline::Restore
             | Deadline::SshCheck(_)
             | Deadline::SshApproval(_) => None,
         })

@@ -351,6 +351,15 @@ hydrascale_machine::reasons! {
     requestable_group_invalid(name)
         "invalid group {name:?}: write group:NAME for a group that the policy file defines";
     requested_expiry_in_past() "requested expiry is in the past: log the node out instead";
+    restore_in_progress() "another restore of this tailnet is being applied: try again shortly";
+    restore_of_other_tailnet()
+        "the backup is not from this cluster or one that it was restored from: use `export` and \
+         `import` to move a tailnet between clusters";
+    restore_part_invalid(number) "part {number} of the restore is invalid";
+    restore_replaced() "the restore timed out, or another one replaced it: start it again";
+    restore_tailnet_exists(id) "tailnet {id} already exists: start the restore again";
+    restore_too_large(max)
+        "the restore changes more than {max} bytes: restore the backup into a new cluster";
     role_number_unknown(role) "there is no user role with number {role}";
     role_unknown() "role is not a known user role";
     route_inside_tailnet(route)

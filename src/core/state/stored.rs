@@ -7,7 +7,7 @@ mod owners;
 pub(crate) mod quota;
 mod rows;
 
-use hydrascale_proto::state::v1::AuditRow;
+use hydrascale_proto::state::v1::{AuditRow, RestorePartRow};
 use imbl::OrdMap;
 
 use self::owners::Owner;
@@ -40,9 +40,10 @@ impl StoredBytes {
         self.by_table[R::POSITION] = (self.of::<R>() + new).saturating_sub(old);
     }
 
-    /// Returns the bytes that count towards the quota. The audit log has a quota of its own.
+    /// Returns the bytes that count towards the quota. The audit log and a staged restore have
+    /// limits of their own.
     pub(crate) fn usage(&self) -> u64 {
-        self.total() - self.of::<AuditRow>()
+        self.total() - self.of::<AuditRow>() - self.of::<RestorePartRow>()
     }
 
     fn total(&self) -> u64 {

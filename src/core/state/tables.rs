@@ -147,8 +147,10 @@ tables! {
         at audit.records, marks nothing, index index_audit_record;
     0xf1 cli_logins: v1::CliLoginRow, key String = |row| row.id.clone(), in Map, marks nothing;
     0xf4 acme: v1::AcmeRow, in Single, marks flag(acme);
+    0xf5 restore: v1::RestoreRow, in Optional, marks nothing, index index_restore;
     0xf6 pending_nodes: v1::PendingNodesRow, key u64 = |row| row.block, in Map,
         marks by(mark_pending_nodes), index index_pending_nodes;
+    0xf7 restore_parts: v1::RestorePartRow, key u64 = |row| row.number, in Map, marks nothing;
     0xf8 origins: v1::OriginRow, key String = |row| row.name.clone(), in InlineMap, marks nothing;
     0xf9 oauth_clients: v1::OauthClientRow, key String = |row| row.id.clone(), in Map,
         marks nothing, entity Client;

@@ -154,7 +154,13 @@ impl Tailnets {
             || State::of_additional_tailnet(&self.first, entry),
             |tailnet| State::clone(tailnet),
         );
-        let own = state.follow(ctx, &self.first, entry, applied.set_time, followers);
+        let mut own = state.follow(ctx, &self.first, entry, applied.set_time, followers);
+        // The proposer of `RecreateTailnet` waits for the removal, so this happens only in a race.
+        if let Some(remains) = self.removed.remove(&id) {
+            let written = Vec::from_iter(state.rows().map(|row| row.key));
+            let left = remains.rows().filter(|row| !written.contains(&row.key));
+            own.writes.extend(left.map(|row| RowWrite::Delete(row.key)));
+        }
         if !own.writes.is_empty() || !own.change.is_empty() {
             applied.add(id, own.writes, own.change);
         }

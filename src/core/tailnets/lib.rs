@@ -7,6 +7,7 @@ mod apply;
 mod index;
 mod login_origin;
 mod removed;
+mod restore;
 mod routing;
 mod rows;
 #[cfg(test)]

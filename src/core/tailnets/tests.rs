@@ -2,6 +2,7 @@ use hydrascale_proto::state::v1::command::Op;
 mod releases;
 mod removal;
 mod renewal;
+mod restore;
 mod stored;
 mod work;
 

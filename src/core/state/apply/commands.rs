@@ -49,6 +49,11 @@ commands! {
     DeleteTailnet => delete_tailnet, MIN, Cluster, Ready,  Write(Tailnets), Admin, Own;
     ReleaseTailnetName => release_tailnet_name, LEVEL_0_2, Cluster, Ready, Write(Tailnets), Admin, Own;
 
+    // Restore of one tailnet
+    RecreateTailnet => recreate_tailnet, LEVEL_0_2, Cluster, Ready, Unlimited, Admin, Own;
+    StageRestore    => stage_restore,    LEVEL_0_2, Tailnet, Ready, Unlimited, Admin, Own;
+    CommitRestore   => commit_restore,   LEVEL_0_2, Tailnet, Ready, Unlimited, Admin, Own;
+
     // Settings
     UpdateSettings    => update_settings,     by(update_level), Cluster, Ready, Unlimited,       Admin, Own;
     ChangeSettings    => change_settings,     by(change_level), Tailnet, Ready, Write(Settings), Admin, Own;

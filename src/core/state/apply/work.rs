@@ -157,6 +157,7 @@ fn must_succeed(op: &Op) -> bool {
     matches!(
         op,
         Op::BackfillAddresses(_)
+            | Op::CommitRestore(_)
             | Op::DecideGrace(_)
             | Op::DestroyUser(_)
             | Op::DisableLock(_)

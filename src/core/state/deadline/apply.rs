@@ -40,6 +40,7 @@ impl Txn<'_> {
                 Deadline::Access(id) => self.expire_access(id),
                 Deadline::Tailnet(id) => self.remove_deleted_tailnet(id),
                 Deadline::Failback(id) => self.end_failback_delay(id),
+                Deadline::Restore => self.continue_restore(),
                 Deadline::Expiry(id) => self.announce_expiry(id),
             }
         }

@@ -134,7 +134,7 @@ impl Txn<'_> {
         Ok(done(id.0))
     }
 
-    fn check_imported_node(&self, node: &Node) -> Result<(), Refusal> {
+    pub(crate) fn check_imported_node(&self, node: &Node) -> Result<(), Refusal> {
         if node.machine_key.is_zero() || node.node_key.is_zero() {
             return Err(invalid(reason::import_key_zero()));
         }

@@ -255,7 +255,7 @@ impl Txn<'_> {
     }
 
     /// Stores a service; an equal one is skipped.
-    fn store_service(&mut self, service: Service) {
+    pub(crate) fn store_service(&mut self, service: Service) {
         let name = service.name.clone();
         let old = self.state.services.get(&name).cloned();
         if old.as_deref() != Some(&service) {

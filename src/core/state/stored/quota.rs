@@ -33,6 +33,7 @@ const SELF_LIMITING: &[usize] = &[
     v1::EventRow::POSITION,
     v1::SignInRow::POSITION,
     v1::CliLoginRow::POSITION,
+    v1::RestorePartRow::POSITION,
     PendingLogin::POSITION,
     PolicyVersion::POSITION,
     SshCheck::POSITION,
@@ -98,7 +99,10 @@ impl Txn<'_> {
             return Err(refuse(RefusalCode::Precondition, reason));
         }
         // A full tailnet has nothing left to share, and an administrator can always reassign a node.
-        let reassigns = matches!(op, Op::SetNodeTags(_) | Op::MoveNode(_) | Op::LinkUsers(_));
+        let reassigns = matches!(
+            op,
+            Op::SetNodeTags(_) | Op::MoveNode(_) | Op::LinkUsers(_) | Op::CommitRestore(_)
+        );
         if reassigns || before.stored.usage() > before.quota {
             return Ok(());
         }

@@ -191,7 +191,7 @@ impl Txn<'_> {
     }
 
     /// Deletes the tokens of a client, except for the newest `keep` that are still valid.
-    fn trim_oauth_tokens(&mut self, client_id: &str, keep: usize) {
+    pub(crate) fn trim_oauth_tokens(&mut self, client_id: &str, keep: usize) {
         let prefixes = self.state.index.oauth_tokens_by_client.get(client_id.to_owned());
         let mut tokens: Vec<_> =
             prefixes.filter_map(|prefix| self.state.oauth_tokens.get(prefix).cloned()).collect();

@@ -3,8 +3,8 @@
 use std::net::IpAddr;
 
 use hydrascale_proto::state::v1::{
-    CreateTailnet, DeleteTailnet, Quota, QuotaValue, Refusal, RefusalCode, TailnetEntry,
-    TailnetProvider, UpdateTailnet,
+    CreateTailnet, DeleteTailnet, Quota, QuotaValue, RecreateTailnet, Refusal, RefusalCode,
+    ReservedTailnetNameRow, TailnetEntry, TailnetProvider, UpdateTailnet,
 };
 use hydrascale_types::TailnetId;
 use prost::Message;
@@ -56,6 +56,48 @@ impl Txn<'_> {
         self.put_tailnet_entry(entry)
     }
 
+    pub(crate) fn recreate_tailnet(&mut self, op: &RecreateTailnet) -> OpResult {
+        let mut entry = op.entry.clone().unwrap_or_default();
+        let id = entry.id;
+        let last_id = self.state.tailnet().map_or(0, |tailnet| tailnet.last_tailnet_id);
+        if id <= TailnetId::FIRST.0 || id > last_id.min(TailnetId::MAX.0) {
+            return Err(refuse(RefusalCode::Precondition, reason::restore_of_other_tailnet()));
+        }
+        if self.state.additional_tailnets.get(TailnetId(id)).is_some() {
+            return Err(refuse(RefusalCode::AlreadyExists, reason::restore_tailnet_exists(id)));
+        }
+        if self.state.additional_tailnets.rows.len() >= TAILNETS_MAX {
+            return Err(refuse(RefusalCode::Precondition, reason::tailnets_too_many()));
+        }
+        entry.name = self.reclaim_name(&entry.name, id)?;
+        for text in std::mem::take(&mut entry.former_names).iter().take(FORMER_NAMES_MAX) {
+            if let Ok(name) = self.reclaim_name(text, id)
+                && name != entry.name
+                && !entry.former_names.contains(&name)
+            {
+                entry.former_names.push(name);
+            }
+        }
+        entry.base_domain = self.free_domain(&entry.base_domain)?;
+        settings_of(&entry)?;
+        let quotas = std::mem::take(&mut entry.quotas);
+        set_quotas(&mut entry, &quotas)?;
+        for provider in std::mem::take(&mut entry.providers) {
+            put_provider(&mut entry, &provider)?;
+        }
+        entry.deleted_at_ms = Some(self.now().unix_ms());
+        entry.is_recreated = true;
+        self.put_tailnet_entry(entry)
+    }
+
+    /// Like [`Self::free_name`], but also accepts a name that this tailnet's removal has reserved.
+    fn reclaim_name(&mut self, name: &str, id: u64) -> Result<String, Refusal> {
+        if self.state.reserved_tailnet_names.get(name).is_some_and(|row| row.tailnet_id == id) {
+            self.delete::<ReservedTailnetNameRow>(name.to_owned());
+        }
+        self.free_name(name, id)
+    }
+
     pub(crate) fn update_tailnet(&mut self, op: &UpdateTailnet) -> OpResult {
         let mut entry = self.existing_entry(op.id)?;
         if let Some(name) = &op.name {
@@ -65,6 +107,7 @@ impl Txn<'_> {
         entry.suspended = op.suspended.unwrap_or(entry.suspended);
         entry.certificates = op.certificates.unwrap_or(entry.certificates);
         entry.deleted_at_ms = entry.deleted_at_ms.filter(|_| !op.undelete);
+        entry.is_recreated &= !op.undelete;
         set_quotas(&mut entry, &op.quotas)?;
         if let Some(name) = &op.delete_provider {
             entry.providers.retain(|provider| provider.name != *name);

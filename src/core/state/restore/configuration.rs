@@ -1,0 +1,200 @@
+//! Restore of the policy, the settings and DNS, which return to the backup, and of the counters,
+//! which never go back.
+
+use hydrascale_machine::Row;
+use hydrascale_proto::state::v1::{
+    OriginRow, OverridesRow, ReservationRow, SetPolicy, TailnetEntry, WebhookCountersRow,
+};
+use hydrascale_types::{NodeId, TailnetId};
+
+use super::merge::{Merge, Restorable, plain_writes, put_checked};
+use crate::apply::txn::Txn;
+use crate::tables::Record;
+use crate::{EXTRA_RECORDS_MAX, ExtraRecords, PolicyVersion, State, Tailnet};
+
+impl Restorable for Tailnet {
+    /// The Noise key is not restored, and must not be copied into a staged part.
+    fn find(state: &State, (): &()) -> Option<Self> {
+        Some(Self { noise_private_key: bytes::Bytes::new(), ..state.tailnet()?.clone() })
+    }
+
+    fn merged(older: Option<Self>, newer: Option<Self>, _: &mut Merge<'_>) -> Option<Self> {
+        let (mut tailnet, newer) = older.zip(newer)?;
+        tailnet.advance_counters(&newer);
+        Some(tailnet)
+    }
+
+    fn restore(self, txn: &mut Txn<'_>) -> bool {
+        let is_shared = txn.state.is_multi_tenant();
+        let end = if is_shared { txn.state.id().object_ids().end } else { NodeId::MAX.0 };
+        let update = |tailnet: &mut Self| {
+            tailnet.advance_counters(&self);
+            tailnet.device_approval = self.device_approval;
+        };
+        let others = [self.last_pre_auth_key_id, self.last_api_key_id, self.last_access_request_id];
+        self.last_node_id.max(self.last_user_id) < end
+            && others.iter().all(|last| *last < NodeId::MAX.0)
+            && self.last_tailnet_id <= TailnetId::MAX.0
+            && txn.with_tailnet(update).is_ok()
+    }
+}
+
+impl Tailnet {
+    fn advance_counters(&mut self, other: &Self) {
+        self.last_user_id = self.last_user_id.max(other.last_user_id);
+        self.last_node_id = self.last_node_id.max(other.last_node_id);
+        self.last_pre_auth_key_id = self.last_pre_auth_key_id.max(other.last_pre_auth_key_id);
+        self.last_api_key_id = self.last_api_key_id.max(other.last_api_key_id);
+        self.last_access_request_id = self.last_access_request_id.max(other.last_access_request_id);
+        self.last_tailnet_id = self.last_tailnet_id.max(other.last_tailnet_id);
+        if self.settings.ipv4_prefix == other.settings.ipv4_prefix {
+            self.last_ipv4 = self.last_ipv4.max(other.last_ipv4);
+        }
+        if self.settings.ipv6_prefix == other.settings.ipv6_prefix {
+            self.last_ipv6 = self.last_ipv6.max(other.last_ipv6);
+        }
+    }
+}
+
+impl Restorable for WebhookCountersRow {
+    fn find(state: &State, (): &()) -> Option<Self> {
+        Some(state.webhooks.counters)
+    }
+
+    fn merged(_: Option<Self>, newer: Option<Self>, _: &mut Merge<'_>) -> Option<Self> {
+        newer
+    }
+
+    fn restore(mut self, txn: &mut Txn<'_>) -> bool {
+        let current = txn.state.webhooks.counters;
+        self.last_webhook_id = self.last_webhook_id.max(current.last_webhook_id);
+        self.last_event_number = self.last_event_number.max(current.last_event_number);
+        put_checked(self, txn)
+    }
+}
+
+/// Only the policy in force is restored, as a new version. If the backup has none, the live policy
+/// stays, because a tailnet without a policy is open.
+impl Restorable for PolicyVersion {
+    fn find(state: &State, _version: &u64) -> Option<Self> {
+        state.policy().map(|policy| Self::clone(policy))
+    }
+
+    fn merged(older: Option<Self>, _: Option<Self>, _: &mut Merge<'_>) -> Option<Self> {
+        older
+    }
+
+    fn restore(self, txn: &mut Txn<'_>) -> bool {
+        let op = SetPolicy {
+            author: "restore from a backup".to_owned(),
+            comment: format!("version {} of the backup", self.version),
+            text: self.text,
+            ..SetPolicy::default()
+        };
+        txn.set_policy(&op).is_ok()
+    }
+
+    fn compared_rows(state: &State) -> Vec<Row> {
+        Vec::from_iter(state.policy().map(|policy| Self::to_row(policy)))
+    }
+}
+
+impl Restorable for OverridesRow {
+    fn find(state: &State, (): &()) -> Option<Self> {
+        Some(Self::clone(&state.overrides))
+    }
+
+    fn merged(older: Option<Self>, _: Option<Self>, _: &mut Merge<'_>) -> Option<Self> {
+        older
+    }
+
+    fn restore(mut self, txn: &mut Txn<'_>) -> bool {
+        self.file_values.clone_from(&txn.state.overrides.file_values);
+        if !txn.state.entry().is_some_and(|entry| entry.is_recreated) {
+            self.operator_limits.clone_from(&txn.state.overrides.operator_limits);
+        }
+        put_checked(self, txn)
+    }
+}
+
+impl Restorable for ExtraRecords {
+    fn find(state: &State, (): &()) -> Option<Self> {
+        Some(state.extra_records.as_deref().cloned().unwrap_or_default())
+    }
+
+    fn merged(older: Option<Self>, _: Option<Self>, _: &mut Merge<'_>) -> Option<Self> {
+        older
+    }
+
+    /// All other fields come from the configuration.
+    fn restore(self, txn: &mut Txn<'_>) -> bool {
+        let current = Self::find(&txn.state, &()).unwrap_or_default();
+        self.added.len() <= EXTRA_RECORDS_MAX
+            && put_checked(Self { added: self.added, ..current }, txn)
+    }
+}
+
+impl Restorable for ReservationRow {
+    fn find(state: &State, name: &Self::Key) -> Option<Self> {
+        state.registry.reservations.get(name).map(|row| Self::clone(row))
+    }
+
+    /// Newer reservations include the accounts of off-boarded users.
+    fn merged(older: Option<Self>, newer: Option<Self>, _: &mut Merge<'_>) -> Option<Self> {
+        older.or(newer)
+    }
+
+    plain_writes!();
+}
+
+impl Restorable for OriginRow {
+    fn find(state: &State, name: &Self::Key) -> Option<Self> {
+        state.origins.get(name).cloned()
+    }
+
+    fn merged(older: Option<Self>, _: Option<Self>, _: &mut Merge<'_>) -> Option<Self> {
+        older
+    }
+
+    plain_writes!();
+}
+
+impl Restorable for TailnetEntry {
+    fn find(state: &State, id: &TailnetId) -> Option<Self> {
+        state.additional_tailnets.get(*id).map(|entry| Self::clone(entry))
+    }
+
+    /// A removed tailnet is only marked as deleted, which an operator can still undo.
+    fn merged(older: Option<Self>, newer: Option<Self>, merge: &mut Merge<'_>) -> Option<Self> {
+        let mut entry = older?;
+        let is_deleted = newer.as_ref().is_none_or(|new| new.deleted_at_ms.is_some());
+        if is_deleted && entry.deleted_at_ms.is_none() {
+            if merge.undelete.includes("tailnet", entry.id) {
+                merge.report.undeleted.extend(entry.title());
+            } else {
+                merge.revoked(&entry, "deleted");
+                entry.deleted_at_ms = Some(merge.now.unix_ms());
+            }
+        }
+        if let Some(new) = newer {
+            let is_changed = entry.providers.iter().any(|old| !new.providers.contains(old));
+            let changes = [
+                (new.suspended && !entry.suspended, "suspended"),
+                (is_changed, "single sign-on rules or SCIM token changed"),
+            ];
+            merge.revoked_if(&entry, &changes);
+            entry.suspended |= new.suspended;
+            entry.certificates &= new.certificates;
+            entry.providers = new.providers;
+        }
+        Some(entry)
+    }
+
+    fn restore(self, txn: &mut Txn<'_>) -> bool {
+        put_checked(self, txn)
+    }
+
+    fn title(&self) -> Option<String> {
+        Some(format!("tailnet {} ({})", self.id, self.name))
+    }
+}

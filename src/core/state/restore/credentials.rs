@@ -1,0 +1,222 @@
+//! Restore of credentials. One survives only if both states have it, and it has the newer secret.
+//! A backup therefore cannot add a credential to a tailnet, or widen one.
+
+use hydrascale_proto::state::v1::{
+    CliLoginRow, CreatorRow, DeleteOauthClient, DeleteWebhook, OauthClientRow, OauthTokenRow,
+    SignInRow, TokenKeysRow, WebhookRow,
+};
+use hydrascale_types::UserId;
+
+use super::merge::{Merge, Restorable, has_lost, plain_writes, put_checked};
+use crate::apply::txn::Txn;
+use crate::{ApiKey, Entity, PendingLogin, PreAuthKey, SshApproval, SshCheck, State};
+
+impl Restorable for PreAuthKey {
+    fn find(state: &State, id: &u64) -> Option<Self> {
+        state.pre_auth_keys.get(id).map(|key| Self::clone(key))
+    }
+
+    fn merged(older: Option<Self>, newer: Option<Self>, merge: &mut Merge<'_>) -> Option<Self> {
+        let (old, new) = merge.both(older, newer)?;
+        let changes = [
+            (new.revoked && !old.revoked, "revoked"),
+            (new.expired_on_request && !old.expired_on_request, "expired"),
+            (new.used && !old.used && !new.reusable, "used"),
+        ];
+        merge.revoked_if(&old, &changes);
+        Some(new)
+    }
+
+    fn restore(self, txn: &mut Txn<'_>) -> bool {
+        if self.user_id.is_some_and(|id| txn.state.user(id).is_none()) {
+            self.remove(txn);
+            return false;
+        }
+        put_checked(self, txn)
+    }
+
+    fn remove(self, txn: &mut Txn<'_>) -> bool {
+        txn.delete::<Self>(self.id);
+        true
+    }
+
+    fn title(&self) -> Option<String> {
+        Some(format!("pre-auth key {}", self.id))
+    }
+}
+
+impl Restorable for ApiKey {
+    fn find(state: &State, id: &u64) -> Option<Self> {
+        state.api_keys.get(id).map(|key| Self::clone(key))
+    }
+
+    fn merged(older: Option<Self>, newer: Option<Self>, merge: &mut Merge<'_>) -> Option<Self> {
+        let (old, new) = merge.both(older, newer)?;
+        merge.revoked_if(&old, &[(new.expired_on_request && !old.expired_on_request, "expired")]);
+        Some(new)
+    }
+
+    plain_writes!();
+
+    fn title(&self) -> Option<String> {
+        let kind = match (self.is_link, self.is_session) {
+            (true, _) => "sign-in link",
+            (false, true) => "session",
+            (false, false) => "API key",
+        };
+        Some(format!("{kind} {}", self.prefix))
+    }
+}
+
+impl Restorable for OauthClientRow {
+    fn find(state: &State, id: &Self::Key) -> Option<Self> {
+        state.oauth_clients.get(id).map(|client| Self::clone(client))
+    }
+
+    fn merged(older: Option<Self>, newer: Option<Self>, merge: &mut Merge<'_>) -> Option<Self> {
+        let (old, new) = merge.both(older, newer)?;
+        let is_narrowed = has_lost(&old.scopes, &new.scopes) || has_lost(&old.tags, &new.tags);
+        let changes = [
+            (is_narrowed, "scopes or tags reduced"),
+            (old.rotated_at_ms != new.rotated_at_ms, "secret replaced"),
+            (old.trust != new.trust, "trust changed"),
+        ];
+        merge.revoked_if(&old, &changes);
+        // The first tag limits a client, so going back to none could widen it.
+        if is_narrowed || old.scopes.is_empty() || old.tags.is_empty() != new.tags.is_empty() {
+            return Some(new);
+        }
+        Some(Self { scopes: old.scopes, tags: old.tags, ..new })
+    }
+
+    fn restore(self, txn: &mut Txn<'_>) -> bool {
+        let current = Self::find(&txn.state, &self.id);
+        if current.is_some_and(|client| client.scopes != self.scopes || client.tags != self.tags) {
+            txn.trim_oauth_tokens(&self.id, 0);
+        }
+        put_checked(self, txn)
+    }
+
+    fn remove(self, txn: &mut Txn<'_>) -> bool {
+        txn.delete_oauth_client(&DeleteOauthClient { id: self.id }).is_ok()
+    }
+
+    fn title(&self) -> Option<String> {
+        let kind = if self.trust.is_some() { "federated identity" } else { "OAuth client" };
+        Some(format!("{kind} {}", self.id))
+    }
+}
+
+impl Restorable for WebhookRow {
+    fn find(state: &State, id: &u64) -> Option<Self> {
+        state.webhooks.rows.get(id).map(|webhook| Self::clone(webhook))
+    }
+
+    fn merged(older: Option<Self>, newer: Option<Self>, merge: &mut Merge<'_>) -> Option<Self> {
+        let (old, new) = merge.both(older, newer)?;
+        merge
+            .revoked_if(&old, &[(old.encrypted_secret != new.encrypted_secret, "secret replaced")]);
+        Some(new)
+    }
+
+    fn restore(self, txn: &mut Txn<'_>) -> bool {
+        txn.count_node_pass();
+        put_checked(self, txn)
+    }
+
+    fn remove(self, txn: &mut Txn<'_>) -> bool {
+        txn.delete_webhook(&DeleteWebhook { id: self.id }).is_ok()
+    }
+
+    fn title(&self) -> Option<String> {
+        Some(format!("webhook {}", self.id))
+    }
+}
+
+impl Restorable for TokenKeysRow {
+    fn find(state: &State, (): &()) -> Option<Self> {
+        state.token_keys.as_deref().cloned()
+    }
+
+    fn merged(older: Option<Self>, newer: Option<Self>, merge: &mut Merge<'_>) -> Option<Self> {
+        if let Some(old) = older.filter(|keys| keys.current.is_some()) {
+            merge.revoked(&old, "retired");
+        }
+        newer
+    }
+
+    plain_writes!();
+
+    fn title(&self) -> Option<String> {
+        Some("signing key of identity tokens".to_owned())
+    }
+}
+
+/// These rows are deleted with their entities, so `remove` has nothing to do.
+impl Restorable for CreatorRow {
+    const MERGES_EQUAL_ROWS: bool = true;
+
+    fn find(state: &State, entity: &Self::Key) -> Option<Self> {
+        state.creators.rows.get(entity).map(|row| Self::clone(row))
+    }
+
+    /// A node comes back with its ancestors, so that revoking a stolen key still finds it.
+    fn merged(older: Option<Self>, newer: Option<Self>, merge: &mut Merge<'_>) -> Option<Self> {
+        let old = older?;
+        let entity: Entity = old.entity.parse().ok()?;
+        if let Some(new) = newer.filter(|_| merge.newer.name_of(&entity).is_some()) {
+            // Other differences need no write, and the newer parents may not be restored.
+            let is_decided = new != old && (new.ended || new.handed_over);
+            return is_decided.then_some(new);
+        }
+        let is_revived = |entity: &Entity| matches!(entity, Entity::Node(id) | Entity::Approval(id, _) if merge.revives(*id));
+        (is_revived(&entity) || merge.older.descendants(&entity).iter().any(is_revived))
+            .then_some(old)
+    }
+
+    fn restore(self, txn: &mut Txn<'_>) -> bool {
+        if let Ok(Entity::Node(id) | Entity::Approval(id, _)) = self.entity.parse::<Entity>()
+            && txn.state.node(id).is_none()
+        {
+            return false;
+        }
+        let Some(mut row) = Self::find(&txn.state, &self.entity) else {
+            return put_checked(self, txn);
+        };
+        row.ended |= self.ended;
+        if self.handed_over {
+            row.handed_over = true;
+            row.person_id = self.person_id.filter(|id| txn.state.user(UserId(*id)).is_some());
+        }
+        txn.put_creation(row);
+        true
+    }
+}
+
+/// Implements [`Restorable`] for credentials that their holder can request again. One that has
+/// changed since the backup was used, rejected or revoked, and is deleted.
+macro_rules! short_lived {
+    ($($row:ty => $table:ident,)*) => {$(
+        impl Restorable for $row {
+            fn find(state: &State, key: &Self::Key) -> Option<Self> {
+                let row = state.$table.get(key)?;
+                Some(Self::clone(row))
+            }
+
+            fn merged(_: Option<Self>, _: Option<Self>, _: &mut Merge<'_>) -> Option<Self> {
+                None
+            }
+
+            plain_writes!();
+        }
+    )*};
+}
+
+short_lived! {
+    OauthTokenRow => oauth_tokens,
+    SignInRow => sign_ins,
+    CliLoginRow => cli_logins,
+    PendingLogin => pending_logins,
+    SshCheck => ssh_checks,
+    SshApproval => ssh_approvals,
+}
