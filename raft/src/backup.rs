@@ -17,6 +17,7 @@ mod tests;
 use std::io;
 
 pub use self::contact::ContactResult;
+pub use self::recover::stopped::{StateVersion, read_stopped};
 pub use self::recover::{
     Loss, LostMember, RecoverError, Recovered, examine, is_recovery_interrupted, recover,
 };

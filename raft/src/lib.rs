@@ -59,8 +59,8 @@ pub use hydrascale_machine::{
 
 pub use self::backup::{
     BackupError, BackupInfo, BackupStream, ContactResult, Loss, LostMember, RecoverError,
-    Recovered, RestoreError, Restored, examine, is_recovery_interrupted, read_backup, recover,
-    restore,
+    Recovered, RestoreError, Restored, StateVersion, examine, is_recovery_interrupted, read_backup,
+    read_stopped, recover, restore,
 };
 pub use self::cause::Cause;
 pub use self::config::{

@@ -6,6 +6,8 @@
 //! after a crash at any moment either one of them is in place, or the next call completes the
 //! exchange.
 
+pub(super) mod stopped;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
