@@ -30,6 +30,7 @@ pub mod parameter;
 pub mod policy;
 pub mod preauthkeys;
 pub mod reservations;
+pub mod restore;
 mod schema;
 pub mod session;
 pub mod settings;

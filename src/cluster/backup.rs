@@ -3,6 +3,8 @@
 //! [`hydrascale_raft`] defines the format; this module interprets the rows.
 
 mod file;
+mod saved;
+mod tailnet;
 pub(crate) mod trigger;
 
 use std::io::{self, Read};
@@ -13,7 +15,10 @@ use hydrascale_tailnets::{DecodedRow, Loader, Tailnets};
 use hydrascale_types::Timestamp;
 use serde::Serialize;
 
+pub use hydrascale_state::Undelete;
+
 pub use self::file::AtomicFile;
+pub use self::saved::{CarryOver, SavedState};
 
 /// Summary of a complete backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 use prost::{DecodeError, Message};
 use tokio::sync::{broadcast, watch};
 
+use super::backup::CarryOver;
 use super::backup::trigger::needs_backup;
 use super::proposals::transfer::TransferMeter;
 use super::secrets::new_keys::NewKeys;
@@ -45,6 +46,7 @@ pub struct Machine {
     index_to_back_up: AtomicU64,
     pub(super) transfers: Mutex<Option<TransferMeter>>,
     new_keys: Option<NewKeys>,
+    carry_over: Option<Arc<CarryOver>>,
 }
 
 #[derive(Default)]
@@ -74,6 +76,7 @@ impl Machine {
             index_to_back_up: AtomicU64::new(0),
             transfers: Mutex::default(),
             new_keys: None,
+            carry_over: None,
         }
     }
 
@@ -81,6 +84,12 @@ impl Machine {
     #[must_use]
     pub fn with_new_keys(self, new_keys: Option<NewKeys>) -> Self {
         Self { new_keys, ..self }
+    }
+
+    /// Sets the later revocations that a restore or a recovery keeps.
+    #[must_use]
+    pub fn with_carry_over(self, carry_over: Option<Arc<CarryOver>>) -> Self {
+        Self { carry_over, ..self }
     }
 
     /// Returns the newest published state of the first tailnet.
@@ -162,7 +171,8 @@ impl Machine {
             let state = working.tailnets.get(*id);
             let mut change = additional.get(id).cloned().unwrap_or_default();
             change.merge(of_cluster.clone().unwrap_or_default());
-            let change = AppliedChange::of(change, working.reset || state.is_none());
+            let is_reset = working.reset || state.is_none() || change.revived_nodes;
+            let change = AppliedChange::of(change, is_reset);
             view.publish(index, state.cloned().unwrap_or_default(), change);
         }
         for (id, change) in additional {
@@ -238,6 +248,11 @@ impl StateMachine for Machine {
     fn prepare_new_cluster(&self, lost: Duration) -> Vec<RowWrite> {
         let mut tailnets = Tailnets::clone(&self.tailnets());
         let mut writes = Vec::new();
+        if let Some(carry_over) = &self.carry_over {
+            writes.extend(carry_over.apply(&mut tailnets));
+            // The command reports what the new cluster contains.
+            self.published.store(Arc::new(tailnets.clone()));
+        }
         if let Some(new_keys) = &self.new_keys {
             writes.extend(new_keys.install(&mut tailnets));
         }
@@ -255,7 +270,8 @@ impl StateMachine for Machine {
         self.published.store(Arc::new(working.tailnets.clone()));
         self.publish_additional(applied, &working, &views);
         let change = std::mem::take(&mut working.changes).first;
-        let change = AppliedChange::of(change, std::mem::take(&mut working.reset));
+        let is_reset = std::mem::take(&mut working.reset) || change.revived_nodes;
+        let change = AppliedChange::of(change, is_reset);
         self.first.publish(applied, Arc::clone(working.tailnets.first()), change);
         self.applied.send_replace(applied);
     }

@@ -29,7 +29,7 @@ pub struct Applied {
 pub enum AppliedChange {
     /// These parts changed.
     Change(Change),
-    /// Anything may have changed, because a snapshot was installed or the tailnet was removed.
+    /// Anything may have changed: a snapshot was installed, or the tailnet was removed or restored.
     Reset,
 }
 

@@ -12,7 +12,7 @@ use hydrascale_migration::ImportError;
 use hydrascale_proto::state::v1::{self as pb, CreateOauthClient, RecordJoinToken};
 use hydrascale_raft::{KeyId, SealingKeys};
 use hydrascale_state::rights::{Area, Rights};
-use hydrascale_state::{state_changed, tailnet_not_found};
+use hydrascale_state::{RestorePlan, State, state_changed, tailnet_not_found};
 use hydrascale_types::{ReplicaId, TailnetId};
 
 use super::Call;
@@ -125,6 +125,16 @@ impl Operations<'_> {
 
     pub(crate) fn backup(&self) -> ApiResult<BackupBytes> {
         Ok(self.cluster.backup()?)
+    }
+
+    pub(crate) async fn restore_tailnet(
+        &self,
+        backup: &State,
+        plan: &RestorePlan,
+    ) -> ApiResult<()> {
+        let restoring =
+            self.cluster.restore_tailnet(backup, plan, rand::random(), &self.call.event);
+        Ok(Box::pin(restoring).await?)
     }
 
     /// Merges a document into the tailnet; with `dry_run` it only returns the report.

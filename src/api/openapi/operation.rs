@@ -62,6 +62,7 @@ pub(super) fn add(route: &Route, paths: &mut Value, schemas: &mut Schemas) {
     let takes_policy = route.method == Method::Post && tag(route) == "acl";
     let request = match request() {
         Some(schema) => Some(content(schema, "Request")),
+        None if id == "restoreTailnet" => Some(json!({"application/octet-stream": {}})),
         None => takes_policy.then(|| policy.clone()),
     };
     let success = match response() {

@@ -4,6 +4,7 @@ mod backup;
 mod keys;
 mod members;
 mod nodes;
+mod restore;
 mod time;
 mod upgrade;
 
@@ -14,6 +15,7 @@ use hydrascale_api_types::cluster::{
     self as endpoints, ClusterConflicts, ClusterHistory, ClusterReport, CreateJoinToken,
     CreatedJoinToken, Digest, JoinTokens, KeepCluster,
 };
+use hydrascale_api_types::restore::RESTORE_TAILNET;
 use hydrascale_api_types::{Empty, NoBody};
 use hydrascale_cluster::Cluster;
 use hydrascale_maps::map_stream::MapStreams;
@@ -39,6 +41,7 @@ pub(crate) fn routes() -> Routes {
         .serve(endpoints::GET_CLUSTER_CONFLICTS, conflicts)
         .serve(endpoints::KEEP_CLUSTER, keep)
         .serve_raw(endpoints::GET_BACKUP, backup::get)
+        .serve_raw(RESTORE_TAILNET, restore::post)
         .serve(endpoints::LIST_JOIN_TOKENS, list_join_tokens)
         .serve(endpoints::CREATE_JOIN_TOKEN, create_join_token)
         .serve(endpoints::REVOKE_JOIN_TOKEN, revoke_join_token)

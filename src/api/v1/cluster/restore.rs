@@ -1,0 +1,86 @@
+//! Restore of one tailnet from an uploaded backup.
+
+use axum::Json;
+use axum::response::{IntoResponse, Response};
+use hydrascale_api_types::File;
+use hydrascale_api_types::restore::RestoreSummary;
+use hydrascale_cluster::backup::SavedState;
+use hydrascale_cluster::secrets::encryption::decrypt;
+use hydrascale_cluster::unseal_noise_key;
+use hydrascale_state::{RestorePlan, State, Undelete};
+use hydrascale_webhooks::Field;
+
+use crate::blocking::run_blocking;
+use crate::body::RawBody;
+use crate::call::Call;
+use crate::error::{ApiError, ApiResult, ErrorKind};
+use crate::routes::Path;
+
+/// Restore that is verified and planned.
+struct Prepared {
+    backup: Box<State>,
+    plan: RestorePlan,
+    summary: RestoreSummary,
+    audit_target: String,
+}
+
+pub(super) async fn post(
+    mut call: Call,
+    [name]: Path<1>,
+    body: RawBody<File>,
+) -> ApiResult<Response> {
+    let params = call.params()?;
+    let dry_run = params.flag("dryRun")?;
+    let expected = "a list of nodes, users, node:ID and user:ID";
+    let undelete: Undelete = params.parsed("undelete", expected)?.unwrap_or_default();
+    let bytes = body.slow_bytes().await?;
+    let planner = call.clone();
+    let prepared = run_blocking(move || prepare(&planner, &bytes, &name, &undelete)).await??;
+    if !dry_run {
+        call.set_target(prepared.audit_target);
+        call.operations()?.restore_tailnet(&prepared.backup, &prepared.plan).await?;
+    }
+    Ok(Json(prepared.summary).into_response())
+}
+
+fn prepare(call: &Call, bytes: &[u8], name: &str, undelete: &Undelete) -> ApiResult<Prepared> {
+    let saved = SavedState::of_backup(bytes)
+        .map_err(|error| ApiError::bad_request(error.to_string()).at("body"))?;
+    let live = call.tailnets();
+    // The tailnet may have been renamed or removed since the backup.
+    let by_id = live.find(name).and_then(|tailnet| saved.tailnets.get(tailnet.id()));
+    let found = by_id.or_else(|| saved.tailnets.find(name)).ok_or_else(|| {
+        ApiError::not_found(format!("the backup has no tailnet {name:.64}; use another backup"))
+    })?;
+    let mut backup = Box::new(State::clone(found));
+    let is_removed = live.get(backup.id()).is_none_or(|tailnet| tailnet.awaits_restore());
+    let has_lost_secrets = is_removed && !can_decrypt(call, live.first(), &backup)?;
+    if has_lost_secrets {
+        backup.replace_noise_key(&axum::body::Bytes::new(), call.now());
+    }
+    let changed_at = saved.changed_at();
+    let plan = live.plan_restore(&backup, changed_at, undelete, call.now())?;
+    let mut summary = RestoreSummary::new(plan.report.clone(), is_removed.then_some(changed_at));
+    if has_lost_secrets {
+        let lost =
+            "webhooks, refresh tokens and the key of identity tokens: the cluster has new keys";
+        summary.conflicts.push(lost.to_owned());
+    }
+    let audit_target = format!("tailnet {name:.63}, as of {changed_at}");
+    Ok(Prepared { backup, plan, summary, audit_target })
+}
+
+/// Returns false if the cluster has replaced the Noise key that encrypts the secrets of `backup`.
+/// The backup's own copy of that key may be sealed under a key that no longer exists.
+fn can_decrypt(call: &Call, first: &State, backup: &State) -> ApiResult<bool> {
+    let Some(entry) = backup.entry() else { return Ok(true) };
+    let current = State::of_additional_tailnet(first, entry);
+    let Ok(Some(key)) = unseal_noise_key(&call.operations()?.sealing_keys(), &current) else {
+        let detail = "this replica cannot read the Noise key; try again or use another replica";
+        return Err(ApiError::new(ErrorKind::Unavailable, detail));
+    };
+    let signer = backup.token_keys().and_then(|keys| keys.current.as_ref());
+    let mut webhooks = backup.webhooks().iter();
+    Ok(signer.is_none_or(|signer| decrypt(&key, &signer.id, &signer.encrypted_private_key).is_ok())
+        && webhooks.all(|webhook| call.webhooks().decrypt(&current, Field::Url, webhook).is_ok()))
+}

@@ -1,0 +1,84 @@
+//! States outside a running cluster, and the transfer of their revocations to a new cluster.
+
+use std::io::Read;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+use hydrascale_raft::{
+    BackupError, RecoverError, ReplicaConfig, RowWrite, StateMachine, StateVersion, read_backup,
+    read_stopped,
+};
+use hydrascale_state::{RestoreReport, Undelete};
+use hydrascale_tailnets::{DecodedRow, Loader, Tailnets};
+use hydrascale_types::Timestamp;
+
+use crate::Machine;
+
+/// State of all tailnets in a backup or in a data directory.
+pub struct SavedState {
+    /// Cluster and log position.
+    pub version: StateVersion,
+    /// The tailnets.
+    pub tailnets: Arc<Tailnets>,
+}
+
+impl SavedState {
+    /// Reads and verifies a whole backup.
+    ///
+    /// # Errors
+    /// As for [`super::check`].
+    pub fn of_backup(input: impl Read) -> Result<Self, BackupError> {
+        let mut loader = Loader::default();
+        let info = read_backup(input, |row| Ok(loader.push(DecodedRow::of(row))?))?;
+        let version =
+            StateVersion { cluster_id: info.cluster_id, index: info.index, now_ms: info.now_ms };
+        Ok(Self { version, tailnets: Arc::new(loader.finish()) })
+    }
+
+    /// Reads the data directory of a stopped replica.
+    ///
+    /// # Errors
+    /// As for [`read_stopped`].
+    pub fn of_data_dir(config: &ReplicaConfig, path: &Path) -> Result<Self, RecoverError> {
+        let filled = Arc::new(Machine::new());
+        let machine: Arc<dyn StateMachine> = filled.clone();
+        let version = read_stopped(config, path, &machine)?;
+        Ok(Self { version, tailnets: filled.tailnets() })
+    }
+
+    /// Returns the time of the last change.
+    pub const fn changed_at(&self) -> Timestamp {
+        Timestamp::from_unix_ms(self.version.now_ms)
+    }
+}
+
+/// Revocations of a newer state, which a restore or a recovery applies to its new cluster.
+pub struct CarryOver {
+    newer: Arc<Tailnets>,
+    undelete: Undelete,
+    now: Timestamp,
+    report: OnceLock<RestoreReport>,
+}
+
+impl CarryOver {
+    /// Prepares to keep the revocations of `newer`, except for the deletions in `undelete`.
+    pub fn new(newer: SavedState, undelete: Undelete, clock: Timestamp) -> Self {
+        let now = clock.max(newer.changed_at());
+        Self { newer: newer.tailnets, undelete, now, report: OnceLock::new() }
+    }
+
+    /// Returns the effects, once they have been applied.
+    pub fn report(&self) -> Option<&RestoreReport> {
+        self.report.get()
+    }
+
+    /// Changes `tailnets` and returns the writes, unless the newer state is of an unrelated cluster.
+    pub(crate) fn apply(&self, tailnets: &mut Tailnets) -> Vec<RowWrite> {
+        if !tailnets.first().is_same_tailnet(self.newer.first()) {
+            return Vec::new();
+        }
+        let (writes, report) = tailnets.carry_revocations(&self.newer, &self.undelete, self.now);
+        self.report.get_or_init(|| report);
+        writes
+    }
+}
