@@ -12,6 +12,7 @@ mod life_cycle;
 mod logins;
 mod relay;
 mod removed;
+mod restore;
 mod settings;
 
 use std::time::Duration;
@@ -47,6 +48,11 @@ pub(crate) fn group() -> Group {
         .ci(scenarios! {
             LIMIT, &[Program::Server, Program::Haproxy, Program::Tailscale, Program::Chromium, Program::NodePackages];
             "single sign-on admits only the tailnet's own users, with its own roles" => logins::single_sign_on,
+        })
+        .release(scenarios! {
+            LIMIT, NEEDS;
+            "a restore keeps the revocations of a newer backup" => restore::newer_backup,
+            "one tailnet returns from a backup while its clients stay connected" => restore::one_tailnet,
         })
         .release(scenarios! {
             LIMIT, &[Program::Server, Program::Haproxy, Program::TailscaleOldest];

@@ -15,7 +15,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hydrascale_api_types::health::HEALTH;
-use hydrascale_api_types::{Call, Method, NoBody};
+use hydrascale_api_types::{Call, File, Method, NoBody};
 use hydrascale_config::{ApiSecret, ClientConfig};
 use hydrascale_net::tailnet_path::tailnet_url;
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, IF_MATCH};
@@ -202,6 +202,16 @@ impl ApiClient {
         body: &Q,
     ) -> Result<R, ClientError> {
         self.send_if(&call, body, None).await
+    }
+
+    /// Calls an endpoint whose body is a file, and waits until the replica's own time limit.
+    pub async fn upload<R: DeserializeOwned>(
+        &self,
+        call: Call<File, R>,
+        body: Bytes,
+    ) -> Result<R, ClientError> {
+        let patient = self.waiting_longer(Duration::from_secs(30));
+        patient.request(&ApiRequest { body, ..ApiRequest::new(&call) }).await
     }
 
     /// Like [`Self::send`]. With `if_match`, the replica changes only a value with this ETag.

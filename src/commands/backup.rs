@@ -1,7 +1,9 @@
 //! The `backup` commands, which write the tailnet to a file and create a cluster from one.
 
 mod list;
+pub(crate) mod revocations;
 mod source;
+mod tailnet;
 
 use std::io::{BufReader, Read};
 use std::path::{Path, PathBuf};
@@ -18,6 +20,7 @@ use hydrascale_raft::{Replica, Restored};
 use hydrascale_server::raft_config;
 use tokio::runtime::Handle;
 
+use self::revocations::{RevocationArgs, describe};
 pub(crate) use self::source::Source;
 use super::args::DrillArgs;
 use super::data_owner::check_data_owner;
@@ -41,6 +44,8 @@ pub(super) enum BackupCommand {
     },
     /// Create a new cluster from a backup, with this host as its first replica
     Restore(RestoreArgs),
+    /// Restore one tailnet into the running cluster, and keep its revocations
+    RestoreTailnet(tailnet::RestoreTailnetArgs),
 }
 
 #[derive(Debug, Args)]
@@ -63,6 +68,8 @@ pub(super) struct RestoreArgs {
     #[command(flatten)]
     drill: DrillArgs,
     #[command(flatten)]
+    revocations: RevocationArgs,
+    #[command(flatten)]
     new_keys: NewKeysArgs,
 }
 
@@ -81,6 +88,7 @@ pub(super) async fn run(
             print_result(context, &source.name(), &contents)
         }
         BackupCommand::Restore(args) => restore(args, context).await,
+        BackupCommand::RestoreTailnet(args) => Box::pin(tailnet::restore(args, context)).await,
     }
 }
 
@@ -140,17 +148,24 @@ async fn print(
 }
 
 async fn restore(args: RestoreArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    if let Some(name) = context.tailnet() {
+        bail!("`backup restore` restores all tailnets; use `backup restore-tailnet {name} FILE`");
+    }
     let mut config = context.config()?;
     if let Some(dir) = args.data_dir {
         config.cluster.data_dir = dir;
     }
     check_data_owner(&config.cluster.data_dir)?;
-    let source = Source::open(&args.file, context).await?;
+    let source =
+        Source::open(&args.file, context).await?.repeatable(context.out.progress()).await?;
     let dir = config.cluster.data_dir.display().to_string();
     let mut raft = raft_config(&config.cluster)?;
     raft.is_drill = args.drill.drill;
     let new_keys = args.new_keys.generate(&raft)?;
-    let machine = Arc::new(Machine::new().with_new_keys(new_keys.clone()));
+    let later = Box::pin(args.revocations.for_restore(&source, &config, &raft, context)).await?;
+    let machine = Arc::new(
+        Machine::new().with_new_keys(new_keys.clone()).with_carry_over(later.carry_over.clone()),
+    );
     let filled = Arc::clone(&machine);
     let runtime = Handle::current();
     let fill = move |input: &mut dyn Read| -> anyhow::Result<Restored> {
@@ -172,6 +187,7 @@ async fn restore(args: RestoreArgs, context: &mut Context<'_, '_>) -> anyhow::Re
         .with_context(|| source.name())?;
     print_instructions(new_keys.as_ref(), &machine, context);
     let contents = Contents::new(restored.backup, &machine.tailnets());
+    let carried = later.summary();
     let sentence = format!(
         "Created cluster {} as replica {} in {dir}, with {}: start it with `serve`, then join \
          the other replicas with empty data directories; do not restore the backup on them",
@@ -188,8 +204,9 @@ async fn restore(args: RestoreArgs, context: &mut Context<'_, '_>) -> anyhow::Re
     let mut value = Value::object(&members);
     if let Value::Map(members) = &mut value {
         members.push(("backup".to_owned(), Value::of(&contents)?));
+        members.push(("carriedOver".to_owned(), Value::of(&carried)?));
     }
-    context.out.result(&sentence, &value)
+    context.out.result(&format!("{sentence}\n{}", describe(&carried).trim_end()), &value)
 }
 
 fn is_standard(path: &Path) -> bool {

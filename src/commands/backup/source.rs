@@ -70,6 +70,35 @@ impl Source {
         reading.await?
     }
 
+    /// Reads the whole backup into memory.
+    pub(super) async fn bytes(&self, progress: Progress<'_>) -> anyhow::Result<Bytes> {
+        let reading = self.read("reading", progress, |input| {
+            let mut bytes = Vec::new();
+            input.read_to_end(&mut bytes).map(|_| Bytes::from(bytes))
+        });
+        reading.await?.with_context(|| self.name())
+    }
+
+    /// Returns a source that can be read more than once, which a pipe cannot.
+    pub(super) async fn repeatable(self, progress: Progress<'_>) -> anyhow::Result<Self> {
+        match &self {
+            Self::File(path) if path.is_file() => Ok(self),
+            Self::Loaded { .. } => Ok(self),
+            Self::StandardInput | Self::File(_) => {
+                Ok(Self::Loaded { address: self.name(), bytes: self.bytes(progress).await? })
+            }
+        }
+    }
+
+    /// Returns the directory or bucket prefix that contains the backup.
+    pub(super) fn location(&self) -> Option<PathBuf> {
+        match self {
+            Self::StandardInput => None,
+            Self::File(path) => Some(Path::new(".").join(path.parent()?)),
+            Self::Loaded { address, .. } => Some(address.rsplit_once('/')?.0.into()),
+        }
+    }
+
     fn into_reader(self) -> anyhow::Result<Box<dyn Read>> {
         match self {
             Self::StandardInput => Ok(Box::new(io::stdin().lock())),
@@ -94,7 +123,7 @@ pub(super) fn open_location(path: &Path, context: &Context<'_, '_>) -> anyhow::R
     Ok(Location::directory(path).with_secret_file(secret_file(context).unwrap_or_default()))
 }
 
-fn is_url(path: &Path) -> bool {
+pub(super) fn is_url(path: &Path) -> bool {
     path.to_string_lossy().contains("://")
 }
 

@@ -9,12 +9,13 @@ use hydrascale_cluster::Machine;
 use hydrascale_cluster::backup::sealing_key_of;
 use hydrascale_raft::{
     Cause, ContactResult, Loss, LostMember, RecoverError, Recovered, ReplicaConfig, StateMachine,
-    UnfinishedEntry,
+    StateVersion, UnfinishedEntry,
 };
 use hydrascale_server::raft_config;
 use hydrascale_types::Timestamp;
 
 use super::super::args::DrillArgs;
+use super::super::backup::revocations::{RevocationArgs, Revocations, describe};
 use super::super::data_owner::check_data_owner;
 use super::super::new_keys::{NewKeysArgs, print_instructions};
 use super::super::sealing::check_sealing_key;
@@ -33,6 +34,8 @@ pub(crate) struct RecoverArgs {
     yes: bool,
     #[command(flatten)]
     drill: DrillArgs,
+    #[command(flatten)]
+    revocations: RevocationArgs,
     #[command(flatten)]
     new_keys: NewKeysArgs,
 }
@@ -54,6 +57,7 @@ pub(super) async fn recover(
             entry.index
         ));
     }
+    let mut later = None;
     if hydrascale_raft::is_recovery_interrupted(&raft)? {
         context.out.note("completing an interrupted recovery of this data directory");
     } else {
@@ -67,6 +71,9 @@ pub(super) async fn recover(
             let loss = examined?;
             context.out.note(&report(&loss, args.before_index));
             check_no_member_running(&loss.others)?;
+            let kept = kept_version(loss, args.before_index);
+            let search = Box::pin(args.revocations.for_recovery(&kept, &config, &raft, context));
+            later = Some(search.await?).filter(|found| found.carry_over.is_some());
         }
         // The cluster may have other members than this replica knows.
         args.drill.check(&config, Vec::new()).await?;
@@ -82,24 +89,36 @@ pub(super) async fn recover(
             return Ok(());
         }
     }
-    finish(raft, args.before_index, args.new_keys, context).await
+    finish(raft, args.before_index, args.new_keys, later, context).await
+}
+
+/// Returns the position up to which a recovery keeps the log.
+fn kept_version(loss: Loss, before: Option<u64>) -> StateVersion {
+    let index = before.map_or(loss.last_index, |index| index.saturating_sub(1));
+    StateVersion { cluster_id: loss.cluster_id, index, now_ms: loss.last_change_ms }
 }
 
 async fn finish(
     raft: ReplicaConfig,
     before: Option<u64>,
     keys: NewKeysArgs,
+    later: Option<Revocations>,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     let dir = raft.data_dir.display().to_string();
     let new_keys = keys.generate(&raft)?;
-    let machine = Arc::new(Machine::new().with_new_keys(new_keys.clone()));
+    let carry_over = later.as_ref().and_then(|found| found.carry_over.clone());
+    let machine =
+        Arc::new(Machine::new().with_new_keys(new_keys.clone()).with_carry_over(carry_over));
     let filled = Arc::clone(&machine);
     let progress = context.out.progress();
     let recovering = progress
         .run_blocking("recovering", move |_| recover_readable(&raft, &filled, before, keys));
     let Recovered { cluster_id, replica, kept } = recovering.await??;
     print_instructions(new_keys.as_ref(), &machine, context);
+    if let Some(found) = later {
+        context.out.note(describe(&found.summary()).trim_end());
+    }
     let replica = replica.to_string();
     let kept = kept.display().to_string();
     let limit = before.map(|index| format!(" before index {index}")).unwrap_or_default();
@@ -193,7 +212,9 @@ fn report(loss: &Loss, before: Option<u64>) -> String {
     ));
     if let Some(index) = before {
         let last = loss.last_index;
-        lines.push(format!("The log entries {index} to {last} are not applied"));
+        lines.push(format!(
+            "The log entries {index} to {last} are not applied; repeat any revocations among them"
+        ));
         return lines.join("\n");
     }
     let open = loss.last_index.saturating_sub(loss.committed_index);

@@ -13,7 +13,9 @@ use hydrascale_cli::Output;
 use hydrascale_cluster::backup::{check, sealing_key, sealing_key_of};
 use hydrascale_cluster::{Cluster, Machine, seal_noise_key, unseal_noise_key};
 use hydrascale_config::Environment;
-use hydrascale_proto::state::v1::{CreateApiKey, CreatePreAuthKey, InitTailnet};
+use hydrascale_proto::state::v1::{
+    CreateApiKey, CreatePreAuthKey, DeleteApiKey, DeletePreAuthKey, InitTailnet,
+};
 use hydrascale_raft::{BackupError, KeyId, Keyring, Replica, ReplicaConfig, SealingKeys};
 use hydrascale_state::State;
 use hydrascale_state::secret::{SecretKind, SecretText, same_hash};
@@ -226,6 +228,42 @@ async fn a_restored_directory_has_the_state_with_its_keys_and_is_restored_once()
     assert_ne!(restored.state().digest(), machine.state().digest());
     check_keys(&restored.state());
     replica.shutdown().await;
+}
+
+#[tokio::test]
+async fn a_restore_keeps_the_revocations_of_a_newer_backup_or_data_directory() {
+    let dir = TempDir::new().unwrap();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let (replica, machine) = start(&dir.path().join("old"), init()).await;
+    let cluster = Cluster::new(Arc::new(replica.clone()), machine, ReplicaId(replica.id().0), 1);
+    let save = async |name: &str| {
+        let chunks: Vec<_> = replica.backup().unwrap().map(Result::unwrap).collect().await;
+        fs::write(path(name), chunks.concat()).unwrap();
+    };
+    save("monday").await;
+    cluster.ok(DeleteApiKey { key_id: 1 }).await;
+    save("tuesday").await;
+    cluster.ok(DeletePreAuthKey { key_id: 1 }).await;
+    drop(cluster);
+    replica.shutdown().await;
+
+    let from_disk = format!("--revocations-from={}", path("old"));
+    let cases = [
+        ("a", Some("--ignore-revocations"), "1 pre-auth keys, 1 API keys", 0),
+        ("b", None, "1 pre-auth keys, 0 API keys", 1),
+        ("c", Some(from_disk.as_str()), "0 pre-auth keys, 0 API keys", 2),
+    ];
+    for (name, flag, contents, listed) in cases {
+        let [file, target] = ["monday", name].map(path);
+        let mut words = vec!["backup", "restore", file.as_str(), "--data-dir", target.as_str()];
+        words.extend(flag);
+        let (code, out, err) = call_apart(dir.path(), &words);
+        assert!(
+            code == 0 && out.contains(contents) && out.contains("may be missing"),
+            "{out}{err}"
+        );
+        assert_eq!(out.matches(": deleted").count(), listed, "{out}");
+    }
 }
 
 #[tokio::test]

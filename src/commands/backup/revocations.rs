@@ -1,0 +1,160 @@
+//! Keeps later revocations in force when a new cluster starts from an older state.
+
+mod search;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::{Context as _, ensure};
+use clap::Args;
+use hydrascale_api_types::restore::RestoreSummary;
+use hydrascale_cli::Context;
+use hydrascale_cluster::backup::{CarryOver, SavedState, Undelete};
+use hydrascale_config::Config;
+use hydrascale_net::clock;
+use hydrascale_raft::{Replica, ReplicaConfig, StateVersion};
+use hydrascale_types::Timestamp;
+
+use self::search::{Search, backup_locations, data_dirs_near};
+use super::Source;
+
+#[derive(Debug, Args)]
+pub(crate) struct RevocationArgs {
+    /// Keep the revocations of this newer backup, s3:// URL, backup directory or stopped replica's
+    /// data directory [default: the newest one found]
+    #[arg(long, value_name = "PATH")]
+    revocations_from: Option<PathBuf>,
+    /// Bring back what was deleted in the newer state: a list of nodes, users, tailnets, node:ID,
+    /// user:ID and tailnet:ID
+    #[arg(long, value_name = "LIST")]
+    undelete: Option<Undelete>,
+    /// Do not look for a newer state; all nodes and keys that were revoked since then work again
+    #[arg(long, conflicts_with_all = ["revocations_from", "undelete"])]
+    ignore_revocations: bool,
+}
+
+/// Revocations that are known beyond the older state.
+pub(crate) struct Revocations {
+    pub(crate) carry_over: Option<Arc<CarryOver>>,
+    older_at: Timestamp,
+    newer_at: Timestamp,
+}
+
+impl RevocationArgs {
+    /// Verifies the backup in `source`, and looks for a state that is newer.
+    pub(super) async fn for_restore(
+        &self,
+        source: &Source,
+        config: &Config,
+        raft: &ReplicaConfig,
+        context: &mut Context<'_, '_>,
+    ) -> anyhow::Result<Revocations> {
+        let reading =
+            source.read("checking", context.out.progress(), |input| SavedState::of_backup(input));
+        let backup = reading.await?.with_context(|| source.name())?;
+        let mut places = Vec::new();
+        // A restore into a directory that is in use is about to fail.
+        if !Replica::is_initialised(&raft.data_dir).unwrap_or(false) {
+            places.extend(source.location());
+            places.extend(backup_locations(config));
+            places.extend(data_dirs_near(&raft.data_dir));
+            // With `--data-dir`, the configured directory may still have the old replica.
+            let configured = context.server_config().ok().flatten();
+            places
+                .extend(configured.iter().flat_map(|file| data_dirs_near(&file.cluster.data_dir)));
+        }
+        self.find(Search::new(&backup.version, Some(&backup), raft), places, context).await
+    }
+
+    /// Looks for a backup with entries that the recovered replica lacks.
+    pub(crate) async fn for_recovery(
+        &self,
+        version: &StateVersion,
+        config: &Config,
+        raft: &ReplicaConfig,
+        context: &mut Context<'_, '_>,
+    ) -> anyhow::Result<Revocations> {
+        self.find(Search::new(version, None, raft), backup_locations(config), context).await
+    }
+
+    async fn find(
+        &self,
+        mut search: Search<'_>,
+        mut places: Vec<PathBuf>,
+        context: &mut Context<'_, '_>,
+    ) -> anyhow::Result<Revocations> {
+        if let Some(path) = &self.revocations_from {
+            require_newer(&mut search, path, context).await?;
+        } else if !self.ignore_revocations {
+            places.sort();
+            places.dedup();
+            for place in places {
+                if let Err(error) = Box::pin(search.visit(&place, context)).await {
+                    search::warn_unreadable(&place.display().to_string(), &error, context);
+                }
+            }
+        }
+        let older_at = Timestamp::from_unix_ms(search.older.now_ms);
+        let Some((name, newer)) = search.newest else {
+            return Ok(Revocations { carry_over: None, older_at, newer_at: older_at });
+        };
+        context.out.note(&format!("carrying over the revocations in {name}"));
+        let newer_at = newer.changed_at();
+        let carry_over =
+            CarryOver::new(newer, self.undelete.clone().unwrap_or_default(), clock::now());
+        Ok(Revocations { carry_over: Some(Arc::new(carry_over)), older_at, newer_at })
+    }
+}
+
+async fn require_newer(
+    search: &mut Search<'_>,
+    path: &Path,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
+    search.accepts_successors = true;
+    let flag = format!("--revocations-from {}", path.display());
+    Box::pin(search.visit(path, context)).await.with_context(|| flag.clone())?;
+    ensure!(
+        search.newest.is_some(),
+        "{flag} has no state that follows log index {} of cluster {}; name a newer backup or data \
+         directory, or omit the flag",
+        search.older.index,
+        search.older.cluster_id,
+    );
+    Ok(())
+}
+
+impl Revocations {
+    /// Returns what was carried over; call it after the new cluster is created.
+    pub(crate) fn summary(&self) -> RestoreSummary {
+        let report = self.carry_over.as_ref().and_then(|carried| carried.report());
+        let known_until = if report.is_some() { self.newer_at } else { self.older_at };
+        RestoreSummary::new(report.cloned().unwrap_or_default(), Some(known_until))
+    }
+}
+
+/// Returns the summary as lines of text, each with its line break.
+pub(crate) fn describe(summary: &RestoreSummary) -> String {
+    let sections = [
+        ("Revocations that stay in force", &summary.revocations),
+        ("Undeleted", &summary.undeleted),
+        ("Created after the backup, and not kept", &summary.removed),
+        ("Not fully restored, because of a conflict", &summary.conflicts),
+    ];
+    let mut lines = Vec::new();
+    for (heading, items) in sections.into_iter().filter(|(_, items)| !items.is_empty()) {
+        lines.push(format!("{heading} ({}):\n", items.len()));
+        lines.extend(items.iter().map(|item| format!("  {item}\n")));
+    }
+    if summary.revocations.iter().any(|line| line.ends_with("): deleted")) {
+        let hint = "If nodes or users were deleted by mistake, restore with `--undelete users,nodes`, \
+                    or name them as in `--undelete node:ID`\n";
+        lines.push(hint.to_owned());
+    }
+    if let Some(time) = summary.revocations_missing_after {
+        lines.push(format!(
+            "Revocations after {time} may be missing: revoke those nodes, keys and users again\n"
+        ));
+    }
+    lines.concat()
+}
