@@ -26,6 +26,10 @@ pub(crate) fn group() -> Group {
             "data directory: an old copy of a running replica is refused at every start" => data_dir::old_copy,
         })
         .ci(short_scenarios())
+        .release(scenarios! {
+            LIMIT, &[Program::Server];
+            "data directory: a clone that has run in a fenced network stops no replica" => data_dir::clone,
+        })
         .release(slow_scenarios())
         .release(scenarios! {
             LONG_LIMIT, &[Program::Server, Program::Faketime];

@@ -108,7 +108,8 @@ pub struct MemberStatus {
     pub name: String,
     /// `host:port` of its peer listener.
     pub addr: String,
-    /// Reason and remedy if the name or the address in its configuration is not in use.
+    /// Reason and remedy if the name or the address in its configuration is not in use, or if a
+    /// process with its id has another history.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub conflict: Option<String>,
     /// True if the member votes; false for a learner.

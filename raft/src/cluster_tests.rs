@@ -5,6 +5,7 @@ mod backup;
 mod bootstrap;
 mod certificates;
 mod clocks;
+mod clones;
 mod data_dirs;
 mod failures;
 mod harness;

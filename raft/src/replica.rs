@@ -254,9 +254,9 @@ impl Replica {
     }
 
     /// Returns the reason and the remedy if this replica must not serve, because its state differs
-    /// from the state of a majority.
+    /// from the state of a majority, or while the other replicas have another history.
     pub fn halted(&self) -> Option<&str> {
-        self.inner.core.divergence.halted()
+        self.inner.core.halted()
     }
 
     /// Returns the reason if this replica has joined, but the cluster has not admitted it yet.

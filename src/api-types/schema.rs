@@ -101,7 +101,8 @@ struct Member {
     id: u64,
     name: String,
     addr: String,
-    /// Reason for which the name or the address in its configuration is not in use.
+    /// Reason for which the name or the address in its configuration is not in use, or for which a
+    /// process with its id is ignored.
     conflict: Option<String>,
     voter: bool,
     non_voting: bool,

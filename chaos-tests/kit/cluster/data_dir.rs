@@ -52,6 +52,14 @@ impl Cluster {
         Ok(DirCopy { index, dir })
     }
 
+    /// Stops a replica with SIGTERM, and copies its data directory.
+    pub async fn stop_and_copy(&mut self, index: usize) -> Result<DirCopy> {
+        let dir = tempfile::tempdir_in(self.context.scratch())?;
+        self.terminate(index).await?;
+        copy_contents(&self.replica(index)?.data(), dir.path()).await?;
+        Ok(DirCopy { index, dir })
+    }
+
     /// Replaces the data directory of a stopped replica by its copy.
     pub async fn put_back(&self, copy: &DirCopy) -> Result<()> {
         let replica = self.replica(copy.index)?;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use hydrascale_kit::Context;
-use hydrascale_kit::cluster::{Cluster, CopyOf, Exit, Options};
+use hydrascale_kit::cluster::{Cluster, CopyOf, DirCopy, Exit, Options};
 use hydrascale_kit::observer::Observer;
 
 use crate::faults::checks::{
@@ -19,6 +19,7 @@ const R1: usize = 0;
 const R2: usize = 1;
 const R3: usize = 2;
 const WENT_BACK: &str = "went back in time";
+const OTHER_HISTORY: &str = "another history";
 const DIFFERS: &str = "differs";
 const DIFFERENCES: &str = "hydrascale_state_differences";
 /// Number of writes after which the log of [`R2`] and [`R3`] is longer than the log of [`R1`].
@@ -81,9 +82,56 @@ async fn check_refused(exit: Option<Exit>) -> Result<()> {
     exit.check(Exit::NEEDS_OPERATOR, &[WENT_BACK, "cluster replace"]).await
 }
 
+/// The clones run while production is stopped, which fences them. One then boots in place of [`R1`].
+pub(crate) async fn clone(context: Context) -> Result<()> {
+    let mut cluster = Cluster::start(&context, 3).await?;
+    let originals = stop_all(&mut cluster).await?;
+    run_all(&mut cluster, &originals, "fenced").await?;
+    let clones = stop_all(&mut cluster).await?;
+    run_all(&mut cluster, &originals, "alice").await?;
+
+    let current = cluster.stop_and_copy(R1).await?;
+    cluster.put_back(&clones[R1]).await?;
+    cluster.start_replica(R1)?;
+    wait_not_ready(&cluster, R1, OTHER_HISTORY).await?;
+    wait_warning(&cluster, R2, OTHER_HISTORY).await?;
+    cluster.terminate(R3).await?;
+    cluster.up(R3).await?;
+    cluster.retry_command(R3, &["users", "create", "bob"]).await?;
+    cluster.check_alive()?;
+
+    cluster.kill(R1).await?;
+    cluster.put_back(&current).await?;
+    cluster.up(R1).await?;
+    let users = cluster.retry_command(R1, &["users", "list"]).await?.to_string();
+    ensure!(users.contains("bob") && !users.contains("fenced"), "{users}");
+    Ok(())
+}
+
+async fn stop_all(cluster: &mut Cluster) -> Result<Vec<DirCopy>> {
+    let mut copies = Vec::new();
+    for index in [R1, R2, R3] {
+        copies.push(cluster.stop_and_copy(index).await?);
+    }
+    Ok(copies)
+}
+
+/// Starts all replicas on `dirs`, and creates a user once each has seen the others.
+async fn run_all(cluster: &mut Cluster, dirs: &[DirCopy], user: &str) -> Result<()> {
+    for (index, dir) in dirs.iter().enumerate() {
+        cluster.put_back(dir).await?;
+        cluster.start_replica(index)?;
+    }
+    for index in [R1, R2, R3] {
+        cluster.wait_ready(index).await?;
+        cluster.wait_restartable(index).await?;
+    }
+    cluster.retry_command(R1, &["users", "create", user]).await.map(drop)
+}
+
 /// Creates the case that no protocol can detect: [`R2`] and [`R3`] go on without the deletion while
-/// [`R1`] is stopped. When [`R1`] returns, it refuses [`R3`] and differs from [`R2`]. Returns the
-/// deleted key.
+/// [`R1`] is stopped. When [`R1`] returns, it refuses [`R3`], which the operator then stops, and
+/// differs from [`R2`]. Returns the deleted key.
 async fn diverge(cluster: &mut Cluster) -> Result<ApiKey> {
     let key = lose_deletion(cluster).await?;
     cluster.kill(R1).await?;
@@ -94,8 +142,10 @@ async fn diverge(cluster: &mut Cluster) -> Result<ApiKey> {
     }
     key.wait_accepted(cluster, R2).await?;
     cluster.start_replica(R1)?;
+    wait_warning(cluster, R3, OTHER_HISTORY).await?;
+    cluster.check_alive()?;
+    cluster.kill(R3).await?;
     wait_warning(cluster, R2, DIFFERS).await?;
-    check_refused(cluster.wait_exit(R3, EFFECT_LIMIT).await.ok()).await?;
     Ok(key)
 }
 

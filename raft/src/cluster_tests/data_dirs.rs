@@ -14,7 +14,7 @@ use crate::log::engine::{Table, WriteBatch};
 use crate::log::storage;
 use crate::{Fatal, RecoverError, StateMachine, Status, examine, recover};
 
-fn copy(from: &Path, to: &Path) {
+pub(super) fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
         let (path, name) = entry.map(|entry| (entry.path(), entry.file_name())).unwrap();

@@ -26,6 +26,7 @@ use crate::fatal::{IoErrorHandler, stopped};
 use crate::log::codec::{self, Entry, LogId, Vote};
 use crate::log::engine::{Engine, EngineError, Table, WriteBatch};
 use crate::log::meta::{self, MetaError};
+use crate::log::starts::Starts;
 use crate::log::type_config::TypeConfig;
 
 /// Implementation of openraft's log storage. Only openraft's core writes the log.
@@ -57,11 +58,13 @@ impl LogStore {
         Ok(Self { reader, queue, fatal, sync_append })
     }
 
-    /// Waits for a sync of the disk. With `writes` that sync has data, even if the log is idle.
-    pub(crate) async fn check_disk(&self, writes: bool) -> io::Result<()> {
+    /// Waits for a sync of the disk. With `writes` that sync has data, even if the log is idle,
+    /// and stores what `starts` has seen of the other replicas.
+    pub(crate) async fn check_disk(&self, writes: bool, starts: &Starts) -> io::Result<()> {
         if writes {
             let mut batch = WriteBatch::new();
             batch.put(Table::Meta, meta::DISK_CHECK, Vec::new());
+            starts.flush(&mut batch);
             self.write("check the disk", batch)?;
         }
         self.queue.wait_synced().await

@@ -17,6 +17,9 @@ pub(crate) const INCARNATION: &[u8] = b"incarnation";
 pub(crate) const START_PREFIX: &[u8] = b"start/";
 /// Prefix of the progress seen of other replicas, followed by the replica id, u64 big-endian.
 pub(crate) const SEEN_PREFIX: &[u8] = b"seen/";
+/// Prefix of the claims about this directory that a quorum has overruled, followed by the id of the
+/// claimant, u64 big-endian.
+pub(crate) const OVERRULED_PREFIX: &[u8] = b"overruled/";
 /// Reason for which this directory must never start again, UTF-8.
 pub(crate) const REFUSED: &[u8] = b"refused";
 /// Empty row that is written to check the disk.

@@ -75,6 +75,8 @@ pub(crate) struct Starts {
     /// Earlier starts at their end, by incarnation.
     ended: BTreeMap<u64, Progress>,
     seen: Mutex<Seen>,
+    /// Progress that others have seen of a copy of this directory.
+    overruled: Mutex<Seen>,
 }
 
 #[derive(Debug, Default)]
@@ -82,6 +84,36 @@ struct Seen {
     by_replica: BTreeMap<u64, Progress>,
     /// Replicas whose row is outdated.
     changed: BTreeSet<u64>,
+}
+
+impl Seen {
+    fn load(engine: &dyn Engine, prefix: &[u8]) -> Result<Self, MetaError> {
+        Ok(Self { by_replica: read(engine, prefix)?, changed: BTreeSet::new() })
+    }
+
+    fn set(&mut self, replica: u64, progress: Progress) {
+        if self.by_replica.insert(replica, progress) != Some(progress) {
+            self.changed.insert(replica);
+        }
+    }
+
+    fn forget(&mut self, removed: &BTreeSet<u64>) {
+        for replica in removed {
+            if self.by_replica.remove(replica).is_some() {
+                self.changed.insert(*replica);
+            }
+        }
+    }
+
+    fn flush(&mut self, prefix: &[u8], batch: &mut WriteBatch) {
+        while let Some(replica) = self.changed.pop_first() {
+            let row = key(prefix, replica);
+            match self.by_replica.get(&replica) {
+                Some(progress) => batch.put(Table::Meta, row, progress.encode()),
+                None => batch.delete(Table::Meta, row),
+            }
+        }
+    }
 }
 
 impl Starts {
@@ -114,9 +146,9 @@ impl Starts {
         engine.write(batch)?;
         engine.sync()?;
         current.synced = engine.synced();
-        let seen =
-            Seen { by_replica: read(&**engine, meta::SEEN_PREFIX)?, changed: BTreeSet::new() };
-        Ok(Self { engine: Some(Arc::downgrade(engine)), current, ended, seen: Mutex::new(seen) })
+        let seen = Mutex::new(Seen::load(&**engine, meta::SEEN_PREFIX)?);
+        let overruled = Mutex::new(Seen::load(&**engine, meta::OVERRULED_PREFIX)?);
+        Ok(Self { engine: Some(Arc::downgrade(engine)), current, ended, seen, overruled })
     }
 
     /// Returns the number of starts of this directory, including this one.
@@ -174,32 +206,32 @@ impl Starts {
             }
             Some(_) | None => {}
         }
-        seen.by_replica.insert(replica, progress);
-        seen.changed.insert(replica);
+        seen.set(replica, progress);
         true
+    }
+
+    /// Records that a quorum accepts this directory, although `witness` has `seen` another history.
+    pub(crate) fn overrule(&self, witness: u64, seen: Progress) {
+        self.overruled.lock().set(witness, seen);
+    }
+
+    /// Returns true if this or an earlier start has overruled the claim.
+    pub(crate) fn is_overruled(&self, witness: u64, seen: Progress) -> bool {
+        let overruled = self.overruled.lock();
+        overruled.by_replica.get(&witness).is_some_and(|known| known.is_same_start(seen))
     }
 
     /// Deletes the progress of removed replicas.
     pub(crate) fn forget(&self, removed: &BTreeSet<u64>) {
-        let mut seen = self.seen.lock();
-        for replica in removed {
-            if seen.by_replica.remove(replica).is_some() {
-                seen.changed.insert(*replica);
-            }
-        }
+        self.seen.lock().forget(removed);
+        self.overruled.lock().forget(removed);
     }
 
     /// Adds the progress seen since the last call to a batch. Every vote and acknowledgement that
     /// has an effect is followed by an applied entry, whose batch is passed here.
     pub(crate) fn flush(&self, batch: &mut WriteBatch) {
-        let mut seen = self.seen.lock();
-        while let Some(replica) = seen.changed.pop_first() {
-            let row = key(meta::SEEN_PREFIX, replica);
-            match seen.by_replica.get(&replica) {
-                Some(progress) => batch.put(Table::Meta, row, progress.encode()),
-                None => batch.delete(Table::Meta, row),
-            }
-        }
+        self.seen.lock().flush(meta::SEEN_PREFIX, batch);
+        self.overruled.lock().flush(meta::OVERRULED_PREFIX, batch);
     }
 
     /// Records that this directory must never start again, durable on return. Blocks on the disk.

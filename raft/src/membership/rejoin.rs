@@ -100,6 +100,11 @@ pub(crate) async fn rejoin(
 impl Core {
     /// Makes one attempt to get the next identity for this running replica.
     pub(crate) async fn rejoin(&self) -> Result<ReplicaId, JoinError> {
+        // A damaged clone must not replace its original.
+        if self.is_excluded() {
+            let reason = "the other replicas have another history".to_owned();
+            return Err(JoinError::Unavailable { reason });
+        }
         let identity = self.current_identity();
         let addrs = addresses(&self.config, Some(&identity));
         check_possible(&self.config, &addrs, true)?;

@@ -215,6 +215,10 @@ impl Services {
             self.core.counters.requests_refused.add_one();
             return Ok(Refusal::NoCertificate.into_status().into_http());
         };
+        if self.core.is_outsider(caller) {
+            self.core.counters.requests_refused.add_one();
+            return Ok(Refusal::UnknownSender.into_status().into_http());
+        }
         let request = self.observed(request, caller);
         let mut response = self.peer.call(request).await?;
         let own = self.core.pool.incarnations().own();

@@ -68,6 +68,9 @@ impl Core {
         let contact = self.leader_contact();
         // A leader that steps down has had a leader until now: itself.
         self.contact.renew_at(contact);
+        if self.contact.has_begun() {
+            self.pool.incarnations().establish();
+        }
         self.compare_clocks();
         let status = self.build_status(&metrics, contact);
         self.disk.set_cluster_short(status.is_short_of_space());
@@ -160,7 +163,7 @@ impl Core {
                 id: ReplicaId(*id),
                 name: member.name.clone(),
                 addr: member.addr.clone(),
-                conflict: directory.conflicts.get(id).cloned(),
+                conflict: directory.conflicts.get(id).cloned().or_else(|| self.dispute_with(*id)),
                 voter: stored.voter_ids().any(|voter| voter == *id),
                 non_voting: records.is_non_voting(*id),
                 spare: records.duty(*id) == Duty::Spare,

@@ -8,7 +8,7 @@ use futures::{Stream, StreamExt, stream};
 use hydrascale_proto::raft::v1 as pb;
 use hydrascale_rpc::peer_server::Peer;
 use openraft::errors::Fatal;
-use openraft::raft::{AppendEntriesRequest, AppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult, VoteRequest};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, Streaming};
@@ -58,6 +58,19 @@ impl PeerService {
     ) -> Result<T, Status> {
         self.core.guard.admit(&request)?;
         decode(request.into_inner()).map_err(|error| self.malformed(&error))
+    }
+
+    /// Like [`Self::open`]. A replica that may have lost votes gives none.
+    fn open_vote(
+        &self,
+        request: Request<pb::VoteRequest>,
+    ) -> Result<VoteRequest<TypeConfig>, Status> {
+        let own_vote = self.core.metrics().vote;
+        let vote = self.open(request, |request| vote_request_from_proto(request, own_vote))?;
+        match self.core.pool.incarnations().is_doubted() {
+            true => Err(Status::unavailable("the data directory of this replica may be outdated")),
+            false => Ok(vote),
+        }
     }
 
     fn malformed(&self, error: &CodecError) -> Status {
@@ -136,8 +149,7 @@ impl Peer for PeerService {
         &self,
         request: Request<pb::VoteRequest>,
     ) -> Result<Response<pb::VoteReply>, Status> {
-        let own_vote = self.core.metrics().vote;
-        let vote = self.open(request, |request| vote_request_from_proto(request, own_vote))?;
+        let vote = self.open_vote(request)?;
         let answer = self
             .core
             .raft
@@ -155,8 +167,7 @@ impl Peer for PeerService {
         &self,
         request: Request<pb::VoteRequest>,
     ) -> Result<Response<pb::VoteReply>, Status> {
-        let own_vote = self.core.metrics().vote;
-        let vote = self.open(request, |request| vote_request_from_proto(request, own_vote))?;
+        let vote = self.open_vote(request)?;
         let answer = self
             .core
             .raft
@@ -393,7 +404,10 @@ fn decoded(
 /// not match yet.
 fn note_contact(core: &Core, answer: &AppendResult<TypeConfig>) {
     match answer {
-        Ok(_) | Err(openraft::raft::AppendError::Conflict { .. }) => core.contact.renew(),
+        Ok(_) | Err(openraft::raft::AppendError::Conflict { .. }) => {
+            core.contact.renew();
+            core.pool.incarnations().establish();
+        }
         Err(openraft::raft::AppendError::HigherVote(_)) => {}
     }
 }

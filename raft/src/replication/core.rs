@@ -16,6 +16,7 @@ pub(crate) mod propose;
 pub(crate) mod read;
 mod search;
 mod snapshots;
+mod standing;
 mod transfers;
 mod window;
 

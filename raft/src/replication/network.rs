@@ -11,6 +11,7 @@
 mod address;
 mod client;
 mod dialer;
+mod disputes;
 pub(crate) mod envelope;
 mod guard;
 mod inbound;

@@ -143,8 +143,8 @@ fn dir(_: &Status, member: &MemberStatus) -> Option<Finding> {
     let MemberStatus { id, name, .. } = member;
     member.went_back.then(|| {
         let problem = format!(
-            "the data directory of replica {id} ({name}) went back in time, so it cannot start \
-             again"
+            "the data directory of replica {id} ({name}) went back in time, so the replica \
+             is rejected"
         );
         let remedy = format!("run `cluster replace {id}`");
         Finding::of_replicas(FindingCode::DataRolledBack, &[*id], problem).with_remedy(remedy)

@@ -36,7 +36,8 @@ impl ClusterRecords {
         Some(stored(cluster))
     }
 
-    pub(super) fn last_replica_id(&self) -> u64 {
+    /// Returns the greatest id that the cluster has assigned.
+    pub(crate) fn last_replica_id(&self) -> u64 {
         self.cluster.as_ref().map_or(0, |cluster| cluster.last_replica_id)
     }
 }

@@ -95,7 +95,7 @@ impl Core {
     async fn run_check(&self, check: Check, log: &LogStore) {
         let began = now();
         let has_succeeded = match check {
-            Check::Disk { writes } => log.check_disk(writes).await.is_ok(),
+            Check::Disk { writes } => log.check_disk(writes, &self.starts).await.is_ok(),
             Check::Link { to, bytes } => self.send_padding(to, bytes).await,
         };
         // A longer time has been counted by the timer, or this process was frozen.

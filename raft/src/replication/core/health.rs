@@ -64,9 +64,10 @@ impl Core {
     pub(crate) fn outage_in(&self, view: &View) -> Option<Outage> {
         let reason = view.reports.get(&self.id())?.fault.clone()?;
         let lacks_leader = self.lacks_leader();
+        let is_halted = self.halted().is_some();
         let health = self.health.lock();
         let responding = view.voters.iter().filter(|id| view.reports.contains_key(id));
-        let scope = if health.outdone_for >= self.timing.answer() || self.is_halted() {
+        let scope = if health.outdone_for >= self.timing.answer() || is_halted {
             Scope::Own
         } else if responding.count() >= view.quorum() {
             Scope::Shared
@@ -117,7 +118,7 @@ impl Core {
         let link = |step| Some(step).filter(works).map(Step::expected);
         Report {
             fault: None,
-            is_stuck: self.is_halted()
+            is_stuck: self.divergence.halted().is_some()
                 || health.disk.waited().max(health.apply.waited()) > patience,
             declines: self.disk.prevents_leading() || self.records.load().must_not_vote(self.id()),
             rests: health.rest.lasts(now()),
@@ -141,7 +142,7 @@ impl Core {
             let log = health.log.waited().saturating_sub(allowance);
             [health.disk.waited(), health.apply.waited(), log].map(|waited| waited > patience)
         };
-        if let Some(reason) = self.divergence.halted() {
+        if let Some(reason) = self.halted() {
             Some(reason.to_owned())
         } else if disk {
             Some(format!("the disk of replica {id} completes no sync: check or replace it"))
@@ -214,10 +215,6 @@ impl Core {
     fn is_far_behind(&self) -> bool {
         self.leader() != Some(self.id())
             && self.health.lock().lag.exceeds(self.timing.lag_max(), self.timing.patience())
-    }
-
-    fn is_halted(&self) -> bool {
-        self.divergence.halted().is_some()
     }
 
     /// Advances the timers, and allows or forbids elections. Returns true if some replica reports a

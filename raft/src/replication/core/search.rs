@@ -20,6 +20,7 @@ pub(crate) async fn search_members(core: Arc<Core>) {
         if core.lacks_leader().is_some() {
             core.search_silent_members().await;
         }
+        core.check_removal().await;
     }
 }
 

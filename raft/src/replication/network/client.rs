@@ -25,7 +25,7 @@ use super::message::{
     vote_reply_from_proto, vote_request_to_proto,
 };
 use super::pool::{CallError, ConnectionClass, ConnectionPool, PeerChannel};
-use super::snapshot;
+use super::{Refusal, snapshot};
 use crate::counters::Counters;
 use crate::log::codec::{CodecError, Vote, vote_from_proto};
 use crate::log::snapshot::SnapshotFile;
@@ -199,6 +199,10 @@ impl PeerNetwork {
     where
         F: Future<Output = Result<Response<R>, Status>>,
     {
+        if matches!(kind, RPCTypes::Vote) && self.pool().incarnations().is_doubted() {
+            let error = CallError::Refused { reason: Refusal::Disputed.to_string() };
+            return Err(self.rpc_error(&error, kind));
+        }
         let timeout = self.factory.timing.patience();
         self.pool()
             .call(self.target, ConnectionClass::Control, timeout, message, method)

@@ -140,6 +140,14 @@ impl Dialer {
         None
     }
 
+    /// Returns the id in the certificate that is presented at `addr`, if `tls` accepts it.
+    pub(super) async fn certified_id_at(&self, addr: &str, tls: Arc<ClientConfig>) -> Option<u64> {
+        let dialled = self.overrides.resolve(addr);
+        let stream = connect(&dialled, "replica", tls, self.timeout).await.ok()?;
+        let (_, session) = stream.inner().get_ref();
+        Some(PeerName::of(session.peer_certificates()?.first()?).ok()?.replica_id)
+    }
+
     /// Returns true if there was no warning about an unexpected certificate of this replica for a
     /// while.
     fn should_warn(&self, target: u64) -> bool {

@@ -126,6 +126,10 @@ pub(crate) enum Refusal {
     },
     /// The sender's start has not checked the progress that the receiver has seen of its replica.
     OtherStart,
+    /// The sender has seen the receiver at a point that is not part of the receiver's history.
+    Disputed,
+    /// The cluster has not assigned the sender's id.
+    UnknownSender,
     /// The data directory of the receiver went back in time.
     WentBack,
     /// The cluster removed the sender.
@@ -153,11 +157,24 @@ impl Refusal {
         code_of(status) == Some(CODE_WENT_BACK)
     }
 
+    /// Returns true if the status means that the callee lacks what the caller has seen of it.
+    pub(crate) fn is_disputed(status: &Status) -> bool {
+        code_of(status) == Some(CODE_DISPUTED)
+    }
+
+    /// Returns true if the status is [`Self::OtherStart`], which follows the callee's check of its
+    /// own history. Version 0.1.0 sends no code for it, so the text must not change.
+    pub(crate) fn is_other_start(status: &Status) -> bool {
+        code_of(status) == Some(CODE_MISMATCH) && status.message() == Self::OtherStart.to_string()
+    }
+
     fn code(&self) -> &'static str {
         match self {
             Self::Removed { .. } => CODE_REMOVED,
             Self::WentBack => CODE_WENT_BACK,
+            Self::Disputed => CODE_DISPUTED,
             Self::NoCertificate
+            | Self::UnknownSender
             | Self::OtherStart
             | Self::Field { .. }
             | Self::WrongCluster { .. }
@@ -196,6 +213,8 @@ impl fmt::Display for Refusal {
                 )
             }
             Self::OtherStart => f.write_str("another start of the sending replica was seen last"),
+            Self::Disputed => f.write_str("the two replicas have different histories"),
+            Self::UnknownSender => f.write_str("the cluster has not assigned the id of the sender"),
             Self::WentBack => f.write_str("the data directory of this replica went back in time"),
             Self::Removed { replica } => {
                 write!(
@@ -221,6 +240,7 @@ const FROM_ADDR: &str = "from-addr";
 const CODE: &str = "refusal";
 const CODE_REMOVED: &str = "removed";
 const CODE_WENT_BACK: &str = "went-back";
+const CODE_DISPUTED: &str = "disputed";
 const CODE_MISMATCH: &str = "mismatch";
 
 #[cfg(test)]

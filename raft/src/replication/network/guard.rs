@@ -1,15 +1,17 @@
 //! Authenticates and authorises the requests of other replicas.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Weak};
 
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use rustls_pki_types::CertificateDer;
 use tonic::{Request, Status};
 
 use super::{AddressBook, Envelope, Incarnations, Refusal};
 use crate::Levels;
 use crate::counters::Counters;
+use crate::log::starts::Progress;
 use crate::trust::tls::PeerName;
 
 /// Replicas that were removed and have left the membership, as known to this replica.
@@ -49,6 +51,14 @@ pub(crate) struct Guard {
     incarnations: Incarnations,
     counters: Arc<Counters>,
     levels: Levels,
+    last_admitted: Mutex<BTreeMap<u64, Admitted>>,
+}
+
+/// Origin of an admitted request.
+struct Admitted {
+    start: Progress,
+    /// Name in the [`PeerInfo`] of the connection, which is dropped with the connection.
+    connection: Weak<PeerName>,
 }
 
 /// An authenticated replica of this cluster.
@@ -68,7 +78,8 @@ impl Guard {
         counters: Arc<Counters>,
         levels: Levels,
     ) -> Self {
-        Self { own, removed_replicas, addresses, incarnations, counters, levels }
+        let last_admitted = Mutex::default();
+        Self { own, removed_replicas, addresses, incarnations, counters, levels, last_admitted }
     }
 
     /// Accepts or rejects a request.
@@ -76,15 +87,19 @@ impl Guard {
     /// # Errors
     /// FAILED_PRECONDITION with the reason.
     pub(crate) fn admit<T>(&self, request: &Request<T>) -> Result<Caller, Status> {
-        let certified = request.extensions().get::<PeerInfo>().and_then(PeerInfo::name);
+        let peer = request.extensions().get::<PeerInfo>().and_then(|info| info.name.as_ref());
+        let certified = peer.map(|name| &**name);
         let checked = Envelope::read(request.metadata()).and_then(|envelope| {
             let caller = self.check(certified, &envelope)?;
             self.addresses.set_reported(caller.replica_id, &envelope.from_addr);
+            let connection = peer.map(Arc::downgrade).unwrap_or_default();
+            let admitted = Admitted { start: envelope.progress, connection };
+            self.last_admitted.lock().insert(caller.replica_id, admitted);
             Ok(caller)
         });
         checked.map_err(|refusal| {
-            // The first request of every start gets the one; the other is logged as a fatal error.
-            if !matches!(refusal, Refusal::OtherStart | Refusal::WentBack) {
+            // The first request of every start gets `OtherStart`. The other two are logged once.
+            if !matches!(refusal, Refusal::OtherStart | Refusal::WentBack | Refusal::Disputed) {
                 self.counters.requests_refused.add_one();
                 tracing::warn!(
                     replica.id = certified.map(|name| name.replica_id),
@@ -118,17 +133,36 @@ impl Guard {
         if !self.levels.includes(envelope.level) {
             return Err(Refusal::Level { level: envelope.level, supported: self.levels });
         }
-        if self.removed_replicas.load().contains(&replica_id) {
-            return Err(Refusal::Removed { replica: replica_id });
-        }
-        if !self.incarnations.check_own(replica_id, envelope.seen) {
+        self.check_history(envelope).map(|()| Caller { replica_id })
+    }
+
+    /// The last two refusals can stop the sender, so a replica that may be a copy never gives them.
+    fn check_history(&self, envelope: &Envelope) -> Result<(), Refusal> {
+        let &Envelope { from, progress, checked, .. } = envelope;
+        if self.incarnations.went_back() {
             return Err(Refusal::WentBack);
         }
-        let (progress, checked) = (envelope.progress, envelope.checked);
-        if !self.incarnations.admit(replica_id, progress, checked) {
-            return Err(Refusal::OtherStart);
+        if !self.incarnations.check_request(envelope) {
+            return Err(Refusal::Disputed);
         }
-        Ok(Caller { replica_id })
+        if self.removed_replicas.load().contains(&from) {
+            return Err(Refusal::Removed { replica: from });
+        }
+        let continued = checked.filter(|_| !self.is_connected(from));
+        match self.incarnations.admit(from, progress, continued) {
+            true => Ok(()),
+            false => Err(Refusal::OtherStart),
+        }
+    }
+
+    /// Returns true if the accepted start of `replica` still has a connection. The copy of an idle
+    /// replica lacks nothing, so only this keeps it from taking the place of the original.
+    fn is_connected(&self, replica: u64) -> bool {
+        let accepted = self.incarnations.seen(replica);
+        self.last_admitted.lock().get(&replica).is_some_and(|last| {
+            last.connection.strong_count() > 0
+                && accepted.is_some_and(|known| known.is_same_start(last.start))
+        })
     }
 }
 
@@ -180,6 +214,26 @@ mod tests {
         assert_eq!(check("6.2.20", "5.1.10"), Err(Refusal::OtherStart));
         assert_eq!(check("6.2.20", "5.1.11"), Ok(()));
         assert_eq!(check("5.1.12", "6.2.20"), Err(Refusal::OtherStart));
+    }
+
+    #[test]
+    fn an_exact_copy_does_not_displace_a_replica_that_is_connected() {
+        let guard = guard(&[]);
+        let admits = |connection: &PeerInfo, progress: &str| {
+            let mut request = Request::new(());
+            request.extensions_mut().insert(connection.clone());
+            let checked = "5.1.10".parse().ok();
+            let sent = Envelope { progress: progress.parse().unwrap(), checked, ..envelope() };
+            sent.write(request.metadata_mut());
+            guard.admit(&request).is_ok()
+        };
+        let original = PeerInfo::certified(PeerName::new("c", 2));
+        let copy = PeerInfo::certified(PeerName::new("c", 2));
+        assert!(admits(&original, "5.1.10"));
+        assert!(!admits(&copy, "6.2.20"));
+        assert!(admits(&original, "5.1.10"));
+        drop(original);
+        assert!(admits(&copy, "6.2.20"));
     }
 
     #[test]

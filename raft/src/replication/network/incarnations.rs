@@ -5,6 +5,9 @@
 //! the receiver. The receiver checks the latter against the history of its directory. A new start
 //! of a replica is accepted once it has passed that check: if it responds to a request, or if its
 //! request repeats the progress that it has checked.
+//!
+//! A failed check shows that two histories exist, but not which one is the copy. So it only rejects
+//! the message. [`Incarnations::check_refusal`] has the one case in which the replica stops.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,6 +16,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use hydrascale_runtime::chain;
 use parking_lot::Mutex;
 
+use super::Envelope;
+use super::disputes::Disputes;
 use crate::fatal_slot::FatalSlot;
 use crate::log::starts::{Progress, Starts};
 use crate::{Fatal, ReplicaId};
@@ -27,6 +32,9 @@ struct Inner {
     starts: Arc<Starts>,
     fatal: FatalSlot,
     went_back: AtomicBool,
+    /// True once this start has followed a leader or has led a quorum.
+    is_established: AtomicBool,
+    disputes: Disputes,
     /// Progress that each other replica has seen of this one, and that this one has reached.
     checked: Mutex<BTreeMap<u64, Progress>>,
     /// Replicas whose last message came from a start that was not accepted.
@@ -42,6 +50,8 @@ impl Incarnations {
             starts,
             fatal,
             went_back: AtomicBool::new(false),
+            is_established: AtomicBool::new(false),
+            disputes: Disputes::default(),
             checked: Mutex::default(),
             rejected: Mutex::default(),
         }))
@@ -62,15 +72,91 @@ impl Incarnations {
         self.0.checked.lock().get(&replica).copied()
     }
 
-    /// Checks the progress that `witness` has seen of this replica. Returns false if this replica's
-    /// directory went back in time, according to this witness or an earlier one.
-    pub(crate) fn check_own(&self, witness: u64, seen: Option<Progress>) -> bool {
-        match seen {
-            Some(seen) if !self.0.starts.has_reached(seen) => self.refuse_own(),
-            Some(seen) => drop(self.0.checked.lock().insert(witness, seen)),
-            None => {}
+    /// Returns the disputes with other processes.
+    pub(crate) fn disputes(&self) -> &Disputes {
+        &self.0.disputes
+    }
+
+    /// Records that this start follows a leader or leads a quorum.
+    pub(crate) fn establish(&self) {
+        self.0.is_established.store(true, Ordering::SeqCst);
+    }
+
+    /// Returns true once [`Self::establish`] was called.
+    pub(crate) fn is_established(&self) -> bool {
+        self.0.is_established.load(Ordering::SeqCst)
+    }
+
+    /// Returns true if this replica must stay out of elections, because it may have lost votes.
+    pub(crate) fn is_doubted(&self) -> bool {
+        !self.is_established() && self.0.disputes.has_doubt()
+    }
+
+    /// Returns false if the sender of a request has seen another history of this replica.
+    pub(crate) fn check_request(&self, envelope: &Envelope) -> bool {
+        let from = envelope.from;
+        let Err(claim) = self.check_own(from, envelope.seen) else {
+            return true;
+        };
+        self.0.disputes.note_caller(from, &envelope.from_addr);
+        let is_continued = |known: Progress| {
+            known.is_same_start(envelope.progress) || envelope.checked == Some(known)
+        };
+        if !self.overrules(from, claim) && self.seen(from).is_some_and(is_continued) {
+            self.0.disputes.note_doubt(from);
         }
-        !self.went_back()
+        false
+    }
+
+    /// Returns false if the sender of a successful response has seen another history of this replica.
+    pub(crate) fn check_response(&self, from: u64, seen: Option<Progress>) -> bool {
+        let agrees = self.check_own(from, seen).is_ok();
+        match agrees {
+            true => self.0.disputes.settle(from),
+            false => self.0.disputes.note_responder(from),
+        }
+        agrees
+    }
+
+    /// Like [`Self::check_response`], for a refusal. `is_witness` is true if the directory of the
+    /// member contains all that this replica has seen of it, which a clone's does not. The claim of
+    /// such a member stops this replica, unless a quorum has accepted it.
+    pub(crate) fn check_refusal(
+        &self,
+        from: u64,
+        seen: Option<Progress>,
+        is_witness: bool,
+    ) -> bool {
+        let Err(claim) = self.check_own(from, seen) else {
+            return true;
+        };
+        if !self.overrules(from, claim) && is_witness {
+            self.refuse_own();
+        } else {
+            self.0.disputes.note_responder(from);
+        }
+        false
+    }
+
+    /// Returns the progress that `from` has seen as the error if this directory has not reached it.
+    fn check_own(&self, from: u64, seen: Option<Progress>) -> Result<(), Progress> {
+        let Some(seen) = seen else {
+            return Ok(());
+        };
+        if !self.0.starts.has_reached(seen) {
+            return Err(seen);
+        }
+        self.0.checked.lock().insert(from, seen);
+        Ok(())
+    }
+
+    /// Returns true if a quorum has accepted this directory despite the claim, and records that for
+    /// later starts.
+    fn overrules(&self, from: u64, claim: Progress) -> bool {
+        if self.is_established() {
+            self.0.starts.overrule(from, claim);
+        }
+        self.0.starts.is_overruled(from, claim)
     }
 
     /// Returns true if this replica's directory went back in time: it must not acknowledge
@@ -130,7 +216,83 @@ impl Incarnations {
     /// Deletes the entries of removed replicas.
     pub(crate) fn forget(&self, removed: &BTreeSet<u64>) {
         self.0.starts.forget(removed);
+        self.0.disputes.forget(removed);
         self.0.checked.lock().retain(|id, _| !removed.contains(id));
         self.0.rejected.lock().retain(|id| !removed.contains(id));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::engine::sim::SimEngine;
+    use crate::log::engine::{Engine, WriteBatch};
+
+    /// Progress of a start that replica 1 has never made.
+    const CLAIM: Option<Progress> = Some(Progress { incarnation: 9, nonce: 9, synced: 9 });
+    /// Progress that replica 1 has seen of replica 2.
+    const KNOWN: Progress = Progress { incarnation: 1, nonce: 1, synced: 1 };
+
+    #[test]
+    fn a_witness_stops_a_starting_replica_and_a_clone_does_not() {
+        let disk = disk();
+        let own = start(&disk);
+        assert!(!own.check_refusal(2, CLAIM, false));
+        assert_eq!(own.0.fatal.reported(), None);
+        assert!(!own.check_refusal(2, CLAIM, true));
+        assert_eq!(own.0.fatal.reported(), Some(Fatal::WentBack { replica: ReplicaId(1) }));
+    }
+
+    #[test]
+    fn a_claim_that_a_quorum_has_overruled_does_not_stop_the_next_start() {
+        let disk = disk();
+        let own = start(&disk);
+        own.establish();
+        own.check_refusal(2, CLAIM, true);
+        assert!(!own.went_back());
+        let mut batch = WriteBatch::new();
+        own.0.starts.flush(&mut batch);
+        disk.write(batch).unwrap();
+
+        let next = start(&disk);
+        next.check_refusal(2, CLAIM, true);
+        assert!(!next.went_back());
+        next.check_refusal(3, CLAIM, true);
+        assert!(next.went_back());
+    }
+
+    #[test]
+    fn a_caller_only_suspends_the_vote_and_only_until_the_member_contradicts_it() {
+        let disk = disk();
+        let own = start(&disk);
+        own.observe(2, KNOWN);
+        assert!(!own.check_request(&request(None)));
+        assert!(!own.is_doubted(), "a clone suspends the vote");
+        own.check_request(&request(Some(KNOWN)));
+        assert!(own.is_doubted() && !own.went_back());
+        assert!(own.check_response(2, None));
+        own.check_request(&request(Some(KNOWN)));
+        assert!(!own.is_doubted());
+    }
+
+    fn disk() -> Arc<dyn Engine> {
+        Arc::new(SimEngine::default())
+    }
+
+    fn start(disk: &Arc<dyn Engine>) -> Incarnations {
+        Incarnations::new(1, Arc::new(Starts::begin(disk, 0).unwrap()), FatalSlot::new())
+    }
+
+    fn request(checked: Option<Progress>) -> Envelope {
+        Envelope {
+            cluster_id: "c".to_owned(),
+            from: 2,
+            to: 1,
+            progress: Progress { incarnation: 2, nonce: 2, synced: 2 },
+            seen: CLAIM,
+            checked,
+            level: 1,
+            from_addr: "b:1".to_owned(),
+        }
     }
 }

@@ -14,6 +14,7 @@ use hydrascale_rpc::peer_client::PeerClient;
 use hydrascale_runtime::chain;
 use hyper::rt;
 use parking_lot::Mutex;
+use rustls::ClientConfig;
 use tonic::body::Body;
 use tonic::codegen::{StdError, http};
 use tonic::transport::{Endpoint, Uri};
@@ -69,6 +70,15 @@ pub(crate) trait Transport: Send + Sync {
         _places: &'a BTreeSet<String>,
     ) -> BoxFuture<'a, ()> {
         Box::pin(async {})
+    }
+
+    /// Returns the id of the replica that listens at `addr`, if `tls` accepts its certificate.
+    fn occupant<'a>(
+        &'a self,
+        _addr: &'a str,
+        _tls: Arc<ClientConfig>,
+    ) -> BoxFuture<'a, Option<u64>> {
+        Box::pin(async { None })
     }
 
     /// Checks that `target` answers at the address that it has announced since it was last dialled.
@@ -257,8 +267,8 @@ impl ConnectionPool {
     /// Returns the progress of the start of `target` that sent a response.
     ///
     /// # Errors
-    /// The response does not name its start, it is not the latest, or it shows that this replica's
-    /// directory went back in time.
+    /// The response does not name its start, it is not the latest, or its sender has seen another
+    /// history of this replica.
     pub(crate) fn start_of<R>(
         &self,
         target: u64,
@@ -269,7 +279,9 @@ impl ConnectionPool {
             reason: "the response does not name the sender's start".to_owned(),
         })?;
         let seen = progress_in(metadata, SEEN);
-        self.0.incarnations.check_own(target, seen);
+        if !self.0.incarnations.check_response(target, seen) {
+            return Err(CallError::Failed { reason: Refusal::Disputed.to_string() });
+        }
         self.observe_start(target, start)?;
         Ok(start)
     }
@@ -344,13 +356,43 @@ impl ConnectionPool {
     /// Classifies a failed call. Reports a response that must stop this replica.
     pub(crate) fn classify_error(&self, target: u64, status: &Status) -> CallError {
         let seen = progress_in(status.metadata(), SEEN);
-        self.0.incarnations.check_own(target, seen);
-        if Refusal::is_removed(status) {
+        let incarnations = &self.0.incarnations;
+        let agrees = incarnations.check_refusal(target, seen, Refusal::is_other_start(status));
+        if Refusal::is_removed(status) && self.believes_removal() {
             self.0.fatal.report(Fatal::Removed);
         } else if Refusal::is_went_back(status) {
-            self.0.incarnations.note(target, false);
+            incarnations.note(target, false);
+        } else if Refusal::is_disputed(status) {
+            incarnations.disputes().note_responder(target);
+            if agrees && seen.is_some() {
+                // Only the callee lacks something.
+                incarnations.note(target, false);
+            }
         }
         CallError::of(status)
+    }
+
+    /// Returns true if the word of one member is enough. A replica that has had a leader and knows
+    /// nothing of its removal asks again when it has lost the leader (`core/standing.rs`).
+    fn believes_removal(&self) -> bool {
+        let records = self.0.records.load();
+        !self.0.incarnations.is_established()
+            || records.is_removed(self.own_id())
+            || records.replacement_of(self.own_id()).is_some()
+    }
+
+    /// Returns true if `target` responds that the cluster has removed this replica. Keeps neither
+    /// the connection nor anything else of the response, because `target` need not be a member.
+    pub(crate) async fn reports_removal(&self, target: u64, timeout: Duration) -> bool {
+        let mut client = PeerClient::new(self.0.transport.open(target, ConnectionClass::Control));
+        let request = self.request(target, IdentifyRequest::default());
+        let response = tokio::time::timeout(timeout, client.identify(request)).await;
+        matches!(response, Ok(Err(status)) if Refusal::is_removed(&status))
+    }
+
+    /// See [`Transport::occupant`].
+    pub(crate) async fn occupant(&self, addr: &str, tls: Arc<ClientConfig>) -> Option<u64> {
+        self.0.transport.occupant(addr, tls).await
     }
 }
 
@@ -372,6 +414,10 @@ impl Transport for Dialer {
 
     fn search<'a>(&'a self, targets: &'a [u64], places: &'a BTreeSet<String>) -> BoxFuture<'a, ()> {
         Box::pin(join_all(places.iter().map(|place| self.search_at(targets, place))).map(drop))
+    }
+
+    fn occupant<'a>(&'a self, addr: &'a str, tls: Arc<ClientConfig>) -> BoxFuture<'a, Option<u64>> {
+        Box::pin(self.certified_id_at(addr, tls))
     }
 
     fn check_move(&self, target: u64) -> BoxFuture<'_, ()> {

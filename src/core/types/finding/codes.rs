@@ -76,9 +76,9 @@ codes! {
     StoreDamaged = "store_damaged", Error,
         "take a backup now (`backup create`). It rejoins if the other replicas have a quorum and \
          cluster.auto_repair is on; otherwise replace it or restore the backup";
-    /// The configured name or address of a replica cannot be used.
+    /// The configured name or address of a replica cannot be used, or a copy of a replica runs.
     ReplicaIdentityConflict = "replica_identity_conflict", Warning,
-        "check the name and the peer address in its configuration";
+        "check that no other process uses its name, its peer address or a copy of its data";
     /// A replica has refused new clients in the last minute.
     ReplicaOverloaded = "replica_overloaded", Warning,
         "if this lasts, add processors, bandwidth or non-voting replicas";

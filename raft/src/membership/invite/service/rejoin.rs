@@ -1,5 +1,7 @@
 //! Serves the requests of damaged and wiped replicas for a new id.
 
+use std::time::Duration;
+
 use hydrascale_proto::raft::v1 as pb;
 use hydrascale_proto::raft::v1::{Admin, BeginRejoin, admin, admin_outcome};
 use hydrascale_runtime::chain;
@@ -13,6 +15,10 @@ use crate::replication::core::AdminDenied;
 use crate::replication::network::{PeerInfo, connect};
 use crate::trust::tls::{sha256, uncertified_client};
 use crate::{SealingKeys, blocking, sealed_under};
+
+/// Time for which a member must be down before it may rejoin from another address; a restart takes
+/// less.
+const MOVED_REJOIN_AFTER: Duration = Duration::from_secs(60);
 
 impl JoinService {
     /// Answers a replica that has presented the certificate of its old id.
@@ -79,6 +85,11 @@ impl JoinService {
             {
                 return Err(Denied::Unavailable(format!("replica {id} still responds")));
             }
+            Some(id) if self.may_be_clone(id, &join.addr) => {
+                return Err(Denied::Unavailable(format!(
+                    "replica {id} has run at another address within the last minute"
+                )));
+            }
             Some(replica_id) => replica_id,
             None => self.wiped_member(&join).await?,
         };
@@ -103,6 +114,12 @@ impl JoinService {
             "replica rejoins under a new id"
         );
         self.grant(&authority, done.replica_id, &join.public_key)
+    }
+
+    /// Returns true if the member `id` runs or restarts at another address than `addr`.
+    fn may_be_clone(&self, id: u64, addr: &str) -> bool {
+        self.core.member(id).is_some_and(|member| member.addr != addr)
+            && self.core.down_for(id).is_none_or(|down| down < MOVED_REJOIN_AFTER)
     }
 
     /// Rejects a request that the log would reject, without writing an entry.
