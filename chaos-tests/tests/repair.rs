@@ -28,6 +28,7 @@ pub(crate) fn group() -> Group {
             LIMIT, &[Program::Server];
             "with repairs off on one replica, a damaged one exits with 78 at every start" => turned_off,
             "a wiped replica of a bootstrapped cluster rejoins with the bootstrap secret" => bootstrapped,
+            "a rolling restart without the volumes and another with them need no command" => unmounted,
         })
         .release(scenarios! {
             DAY_LIMIT, &[Program::Server];
@@ -110,14 +111,19 @@ async fn turned_off(context: Context) -> Result<()> {
     Ok(())
 }
 
-async fn bootstrapped(context: Context) -> Result<()> {
-    let mut cluster = Cluster::form(&context, 3).await?;
+async fn form_with_secret(context: &Context) -> Result<Cluster> {
+    let mut cluster = Cluster::form(context, 3).await?;
     cluster.wait_voters(0, 3, EFFECT_LIMIT).await?;
     for index in 0..3 {
         cluster.terminate(index).await?;
         cluster.configure(index, "\n  rejoin_secret_file: ../bootstrap.key")?;
         cluster.up(index).await?;
     }
+    Ok(cluster)
+}
+
+async fn bootstrapped(context: Context) -> Result<()> {
+    let mut cluster = form_with_secret(&context).await?;
     // The creator of the cluster had no token. The other one has none at its second loss.
     for index in [0, 2, 2] {
         let old = cluster.id_of(index).await?;
@@ -129,4 +135,27 @@ async fn bootstrapped(context: Context) -> Result<()> {
     }
     wait_warning(&cluster, 1, "uses within a day: 3").await?;
     cluster.wait_equal(EFFECT_LIMIT).await.map(drop)
+}
+
+async fn unmounted(context: Context) -> Result<()> {
+    let mut cluster = form_with_secret(&context).await?;
+    let mut volumes = Vec::new();
+    for index in 0..3 {
+        volumes.push(cluster.stop_and_copy(index).await?);
+        cluster.start_empty(index)?;
+        cluster.wait_ready(index).await?;
+        cluster.wait_voters(index, 3, EFFECT_LIMIT).await?;
+    }
+    cluster.retry_command(0, &["users", "create", "alice"]).await?;
+    for (index, volume) in volumes.iter().enumerate() {
+        cluster.terminate(index).await?;
+        cluster.put_back(volume).await?;
+        cluster.up(index).await?;
+        cluster.wait_voters(index, 3, EFFECT_LIMIT).await?;
+        let kept = cluster.replica(index)?.data().join("damaged/db/CURRENT");
+        ensure!(kept.exists(), "the data of the volume is gone");
+    }
+    let users = cluster.retry_command(0, &["users", "list"]).await?.to_string();
+    ensure!(users.contains("alice"), "a change is lost: {users}");
+    cluster.check_alive()
 }

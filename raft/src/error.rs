@@ -319,8 +319,8 @@ pub enum Fatal {
          and join with a new token as a new replica"
     )]
     Removed,
-    /// The store is damaged, and the replica has a new id, which its next start uses.
-    #[error("the store is damaged; the replica starts again as replica {replica}")]
+    /// The store is damaged or outdated, and the replica has a new id, which its next start uses.
+    #[error("the store is damaged or outdated; the replica starts again as replica {replica}")]
     Rejoining {
         /// New id of the replica.
         replica: ReplicaId,

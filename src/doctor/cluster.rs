@@ -43,8 +43,9 @@ pub(crate) fn check(cluster: &ClusterReport, report: &mut Report) {
         report.error(
             Cluster,
             "the cluster has no leader or no quorum, and rejects writes",
-            "start the stopped replicas, and check the network between the replicas; if most are \
-             lost for good, see `cluster recover`",
+            "start the stopped replicas, each with the data directory that it used last (check \
+             which volume is mounted), and check the network between them. The data of this \
+             replica may be outdated: if disks are lost, first find the newest data (DISASTER.md)",
         );
     }
     for member in &status.members {

@@ -30,7 +30,7 @@ mod tailnet_services;
 
 use std::sync::Arc;
 
-use hydrascale_raft::{Replica, StartError};
+use hydrascale_raft::Replica;
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -65,6 +65,23 @@ pub async fn serve(
     stop: CancellationToken,
     reload: Arc<Notify>,
 ) -> Result<(), ServeError> {
+    let cluster = config.cluster.clone();
+    match Box::pin(run_replica(config, stop.clone(), reload)).await {
+        Err(cause) if boot::rejoin::can_repair(&cluster, &cause) => {
+            let _watchdog = systemd::feed_watchdog();
+            let ended = Box::pin(boot::rejoin::repair(&cluster, cause));
+            stop.run_until_cancelled(ended).await.map_or(Ok(()), Err)
+        }
+        outcome => outcome,
+    }
+}
+
+/// Runs the replica under its current id.
+async fn run_replica(
+    config: Config,
+    stop: CancellationToken,
+    reload: Arc<Notify>,
+) -> Result<(), ServeError> {
     raise_open_files_limit();
     Box::pin(preflight(&config, Subject::Starting)).await.enforce()?;
     boot::new_cluster::check_providers_at_start(&config).await?;
@@ -83,11 +100,6 @@ pub async fn serve(
     }
     let machine = Arc::new(Machine::new());
     let started = start_member(&config, peer_listener, machine.clone(), &stop).await;
-    if let Err(ServeError::Boot(BootError::Start(damage @ StartError::Damaged { .. }))) = started {
-        drop(listeners);
-        let ended = Box::pin(boot::rejoin::after_damage(&config.cluster, damage));
-        return stop.run_until_cancelled(ended).await.map_or(Ok(()), Err);
-    }
     let Some(replica) = started? else {
         return Ok(());
     };
@@ -108,7 +120,9 @@ pub async fn serve(
     systemd::notify_ready("serving");
     let outcome = running.run(&stop).await;
     let is_rejoining = outcome.as_ref().is_err_and(ServeError::is_rejoining);
-    if !is_rejoining {
+    let may_rejoin =
+        outcome.as_ref().is_err_and(|error| boot::rejoin::can_repair(&config.cluster, error));
+    if !is_rejoining && !may_rejoin {
         systemd::notify_stopping();
     }
     if outcome.is_ok() || is_rejoining {
@@ -142,7 +156,10 @@ async fn start_member(
     });
     let prepared = tokio::select! {
         biased;
-        fatal = replica.fatal() => return Err(ServeError::Ended(fatal)),
+        fatal = replica.fatal() => {
+            replica.shutdown().await;
+            return Err(ServeError::Ended(fatal));
+        }
         prepared = stop.run_until_cancelled(prepared) => prepared,
     };
     if let Some(Ok(())) = prepared {

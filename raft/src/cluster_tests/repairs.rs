@@ -200,6 +200,42 @@ async fn the_secret_replaces_only_a_silent_member_with_the_same_name_and_address
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn volumes_that_return_after_all_replicas_were_replaced_rejoin_and_keep_their_data() {
+    let keys = TempDir::new().unwrap();
+    let secret = keys.path().join("secret");
+    SealingKeys::add_to_file(&secret).unwrap();
+    let configure = |config: &mut ReplicaConfig| {
+        config.peers = ["a", "b", "c"].map(|name| format!("{name}.test:1")).into();
+        config.repair.secret_file = Some(secret.clone());
+    };
+    let mut cluster = TestCluster::three_with(configure).await;
+    let mut volumes = Vec::new();
+    for (at, name) in ["a", "b", "c"].into_iter().enumerate() {
+        let old = cluster.replicas[at].id();
+        cluster.replicas[at].stop().await;
+        let mut empty = cluster.joiner(name);
+        configure(&mut empty.config);
+        timeout(TIMEOUT, empty.rejoin()).await.unwrap().unwrap();
+        volumes.push(std::mem::replace(&mut cluster.replicas[at], empty));
+        until_replaced(&cluster, old).await;
+    }
+    let index = cluster.replicas[0].add("k", 7).await.index;
+    for (at, mut volume) in volumes.into_iter().enumerate() {
+        let old = cluster.replicas[at].id();
+        cluster.replicas[at].stop().await;
+        let fatal = timeout(TIMEOUT, volume.start().await.fatal()).await.unwrap();
+        assert_eq!(fatal, Fatal::Removed);
+        volume.stop().await;
+        timeout(TIMEOUT, volume.rejoin()).await.unwrap().unwrap();
+        assert!(volume.config.data_dir.join("damaged/db/CURRENT").exists());
+        cluster.replicas[at] = volume;
+        until_replaced(&cluster, old).await;
+    }
+    cluster.applied(index).await;
+    assert!(cluster.running().all(|replica| replica.sums.get("k") == 7));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_spare_takes_the_vote_of_a_dead_voter_which_returns_as_the_spare() {
     let configure = |config: &mut ReplicaConfig| config.repair.spare_after = Duration::from_secs(2);
     let mut cluster = TestCluster::three_with(configure).await;

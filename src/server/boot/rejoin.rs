@@ -1,4 +1,4 @@
-//! Start of a replica whose data is damaged or lost: it takes its old place under a new id.
+//! Start of a replica whose data is damaged, lost or outdated: it takes its old place under a new id.
 
 use std::time::Duration;
 
@@ -50,18 +50,30 @@ pub(crate) async fn join_or_rejoin(
     }
 }
 
-/// Gets a new id for a replica whose start has found `damage`. Returns the end of this start: either
-/// the request for another one, or the damage.
-pub(crate) async fn after_damage(config: &ClusterConfig, damage: StartError) -> ServeError {
+/// Returns true if a new id may overcome `error`. A removed id proves nothing, so its replica needs
+/// the secret, with which it gets only the place of a silent member with its name and address.
+pub(crate) fn can_repair(config: &ClusterConfig, error: &ServeError) -> bool {
+    let is_removed = matches!(
+        error,
+        ServeError::Ended(Fatal::Removed)
+            | ServeError::Boot(BootError::Start(StartError::Removed { .. }))
+    );
+    matches!(error, ServeError::Boot(BootError::Start(StartError::Damaged { .. })))
+        || (is_removed && config.auto_repair && config.rejoin_secret_file.is_some())
+}
+
+/// Gets a new id for a replica that has stopped with `cause`. Returns the end of this start: either
+/// the request for another one, or the cause.
+pub(crate) async fn repair(config: &ClusterConfig, cause: ServeError) -> ServeError {
     let rejoined = async {
         let listener = listen("replicas", config.peer_listen).await?;
         Ok::<_, Cause>(Replica::rejoin_cluster(&raft_config(config)?, &listener).await?)
     };
-    tracing::error!(error = chain(&damage), "data directory is damaged; trying to rejoin");
+    tracing::error!(error = chain(&cause), "data directory cannot be used; trying to rejoin");
     let waiting = async {
         // systemd would stop a start that waits for long.
         tokio::time::sleep(Duration::from_secs(5)).await;
-        systemd::notify_ready("damaged; waiting for a quorum of the other replicas");
+        systemd::notify_ready("waiting to rejoin the cluster");
         std::future::pending().await
     };
     let rejoined = tokio::select! {
@@ -72,7 +84,7 @@ pub(crate) async fn after_damage(config: &ClusterConfig, damage: StartError) -> 
         Ok(replica) => ServeError::Ended(Fatal::Rejoining { replica }),
         Err(error) => {
             tracing::error!(error = chain(&*error), "replica cannot rejoin");
-            BootError::Start(damage).into()
+            cause
         }
     }
 }

@@ -27,7 +27,7 @@ export function problemsOf(status: ClusterStatus): Problem[] {
   if (!status.quorum) {
     const text =
       'Too few voters work. Start the stopped replicas, or fix what their warnings name. If a majority is lost for good, ' +
-      'stop a remaining one and run `hydrascale cluster recover --unsafe` there.';
+      'stop the rest and run `hydrascale cluster recover --unsafe` on the one with the newest data.';
     problems.unshift({ isSevere: true, text });
   } else if (status.members.filter((member) => member.voter).length < 3) {
     const text = 'With fewer than three voters, one failure stops the cluster. Add replicas.';
