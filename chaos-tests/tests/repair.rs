@@ -14,7 +14,7 @@ use hydrascale_kit::{Context, Group, scenarios};
 use crate::faults::checks::{EFFECT_LIMIT, run, wait_metric, wait_warning};
 
 const LIMIT: Duration = Duration::from_secs(400);
-const DAY_LIMIT: Duration = Duration::from_secs(2400);
+const DAY_LIMIT: Duration = Duration::from_secs(3600);
 const DAMAGES: &str = "hydrascale_raft_store_damages_total";
 
 pub(crate) fn group() -> Group {

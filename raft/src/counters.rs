@@ -80,6 +80,8 @@ counters! {
     joins_refused,
     /// Join requests rejected because too many were in progress.
     joins_busy,
+    /// Attempts to begin a repair that had to wait, because the cluster had made too many.
+    repairs_delayed,
     /// Join tokens not created because the maximum number exists.
     join_tokens_refused,
     /// Times that this replica became leader.

@@ -24,7 +24,8 @@ use crate::faults::checks::{
 
 const SIZE: usize = 4;
 const FAULTS: usize = 30;
-const REPAIR_LIMIT: Duration = Duration::from_secs(150);
+/// Includes the 10 minutes for which the rate limit can delay a repair.
+const REPAIR_LIMIT: Duration = Duration::from_secs(750);
 const WRITE_INTERVAL: Duration = Duration::from_millis(1000);
 const CHECKS: &str = "hydrascale_raft_store_checks_total";
 

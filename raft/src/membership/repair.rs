@@ -161,6 +161,7 @@ impl Core {
         let caught_up = self.caught_up_learners();
         let takeover = due_takeover(&self.status.borrow(), records, is_dead, &caught_up);
         if let Some(op) = takeover
+            && !self.delays_repair()
             && self.has_quorum_without(op.replica_id).await
         {
             tracing::warn!(
@@ -170,6 +171,16 @@ impl Core {
             );
             self.propose_repair(admin::Op::BeginTakeover(op)).await;
         }
+    }
+
+    /// Returns true, and counts it, if the rate limit delays a new repair.
+    pub(super) fn delays_repair(&self) -> bool {
+        let members = self.effective_membership().membership().nodes().count();
+        let is_reached = self.records.load().is_repair_rate_reached(self.time.now_ms(), members);
+        if is_reached {
+            self.counters.repairs_delayed.add_one();
+        }
+        is_reached
     }
 
     async fn end_if_due(&self, repair: &RepairRow, records: &ClusterRecords, age: Duration) {

@@ -15,6 +15,10 @@ const REPAIRS_KEPT: usize = 128;
 /// Maximum number of rejoins under one name in a day. Each leaves the row of a removed replica.
 pub(super) const REJOINS_PER_DAY_MAX: usize = 16;
 const DAY_MS: i64 = 24 * 3600 * 1000;
+/// Period in which the number of all repairs is limited.
+const RATE_PERIOD_MS: u64 = 10 * 60 * 1000;
+/// Repairs in that period for each member: one for a faulty rollout, and one for its reversal.
+const REPAIRS_PER_MEMBER: usize = 2;
 
 impl ClusterRecords {
     /// Returns the stored repairs, the oldest first.
@@ -67,6 +71,14 @@ impl ClusterRecords {
             }
             Some(_) | None => Ok(()),
         }
+    }
+
+    /// Returns true if a cluster of `members` must wait before its next repair. Repairs far in the
+    /// future do not count, so that a corrected clock blocks nothing.
+    pub(crate) fn is_repair_rate_reached(&self, now_ms: i64, members: usize) -> bool {
+        let recent =
+            self.repairs().filter(|repair| repair.begun_at_ms.abs_diff(now_ms) < RATE_PERIOD_MS);
+        recent.count() >= members.saturating_mul(REPAIRS_PER_MEMBER)
     }
 
     pub(super) fn begin_rejoin(&mut self, index: u64, now_ms: i64, op: &BeginRejoin) -> Applied {

@@ -141,3 +141,16 @@ fn a_replica_that_is_damaged_again_and_again_waits_for_the_next_day() {
     log.now_ms += 24 * HOUR_MS;
     assert!(log.rejoin(2, "key").is_ok());
 }
+
+#[test]
+fn rejoins_and_takeovers_of_all_replicas_share_one_rate_limit() {
+    let mut log = Log::new();
+    for (turn, id) in [1, 2, 3, 1, 2, 3, 1].into_iter().enumerate() {
+        log.rejoin(id, &turn.to_string()).unwrap();
+        log.end();
+    }
+    assert!(!log.records.is_repair_rate_reached(0, 4));
+    log.take_over(3, 4).unwrap();
+    let is_reached = |minutes: i64| log.records.is_repair_rate_reached(minutes * 60_000, 4);
+    assert_eq!([0, 9, 10, -60].map(is_reached), [true, true, false, false]);
+}

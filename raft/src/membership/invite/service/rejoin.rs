@@ -103,6 +103,7 @@ impl JoinService {
         let admin = Admin { op: Some(op) };
         self.check_records(&admin)?;
         self.check_place(replica_id).await?;
+        self.check_rate(&join.public_key)?;
         // The records have changed meanwhile. The next request gets the final reason.
         let done = self.core.propose_admin(admin).await.map_err(|denied| match denied {
             AdminDenied::Refused(reason) => Denied::Unavailable(reason),
@@ -140,6 +141,19 @@ impl JoinService {
             }
             Some(admin_outcome::Result::Done(_)) | None => Ok(()),
         }
+    }
+
+    /// Applies the rate limit, except to a request whose response was lost.
+    fn check_rate(&self, public_key: &[u8]) -> Result<(), Denied> {
+        let records = self.core.records.load();
+        let is_repeated =
+            records.running_repair().is_some_and(|repair| repair.public_key == public_key);
+        if is_repeated || !self.core.delays_repair() {
+            return Ok(());
+        }
+        let reason = "the cluster has made too many automatic repairs, so this one waits for up to \
+                      10 minutes; check the disks and volumes, or run `cluster replace`";
+        Err(Denied::Unavailable(reason.to_owned()))
     }
 
     /// Checks that the sender has the place of a member, and that the cluster commits without it.
