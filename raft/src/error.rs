@@ -38,9 +38,10 @@ pub enum JoinError {
 pub enum StartError {
     /// The data directory was never initialised or joined.
     #[error(
-        "data directory {} belongs to no cluster; if this replica had data and lost it, run \
-         `cluster replace` on another replica and join with the token that it prints; otherwise \
-         create a cluster (`cluster init`) or join one (`cluster join`)",
+        "data directory {} belongs to no cluster; check that its volume is mounted; if this \
+         replica had data and lost it, run `cluster replace` on another replica and join with the \
+         token that it prints; otherwise create a cluster (`cluster init`) or join one \
+         (`cluster join`)",
         path.display()
     )]
     NoIdentity {
@@ -53,7 +54,8 @@ pub enum StartError {
     /// The cluster removed the replica that the directory belongs to.
     #[error(
         "data directory {} belongs to replica {replica}, which was permanently removed from the \
-         cluster; delete the directory and join again with a new token as a new replica",
+         cluster; if this host has a newer data directory, start with that one. Otherwise move this \
+         directory aside and join with a new token",
         path.display()
     )]
     Removed {
@@ -315,8 +317,9 @@ pub enum Fatal {
     },
     /// The cluster permanently removed this replica; its data directory cannot be used any more.
     #[error(
-        "the cluster permanently removed this replica; to add it again, delete its data directory \
-         and join with a new token as a new replica"
+        "the cluster permanently removed this replica; if this host has a newer data directory, \
+         start with that one. Otherwise, to add the replica again, move its directory aside and \
+         join with a new token"
     )]
     Removed,
     /// The store is damaged or outdated, and the replica has a new id, which its next start uses.
@@ -335,9 +338,9 @@ pub enum Fatal {
     #[error(
         "the data directory of replica {replica} went back in time: it is an older copy, such as a \
          restored snapshot of a disk or a virtual machine, or another process uses a copy of it. \
-         It has lost writes that it acknowledged and will not start again. Run \
-         `cluster replace {replica}` on another replica, empty the directory, and join with the \
-         token that the command prints"
+         It has lost writes that it acknowledged and will not start again. If the current \
+         directory still exists, use that one. Otherwise run `cluster replace {replica}` on another \
+         replica, move this directory aside, and join with the token that the command prints"
     )]
     WentBack {
         /// Replica that the directory belongs to.

@@ -190,7 +190,7 @@ async fn restore(args: RestoreArgs, context: &mut Context<'_, '_>) -> anyhow::Re
     let carried = later.summary();
     let sentence = format!(
         "Created cluster {} as replica {} in {dir}, with {}: start it with `serve`, then join \
-         the other replicas with empty data directories; do not restore the backup on them",
+         the other replicas with new data directories; do not restore the backup on them",
         restored.cluster_id,
         restored.replica,
         summary(&contents),

@@ -107,11 +107,11 @@ async fn a_new_replica_takes_the_place_of_a_dead_one_and_its_name() {
     gone.start().await;
     let fatal = timeout(TIMEOUT, gone.replica().fatal()).await.unwrap();
     assert_eq!(fatal, Fatal::Removed);
-    assert!(fatal.to_string().contains("delete its data directory"), "{fatal}");
+    assert!(fatal.to_string().contains("move its directory aside"), "{fatal}");
     gone.kill().await;
     let refused = gone.try_start().await.unwrap_err();
     assert!(matches!(refused, StartError::Removed { .. }), "{refused}");
-    assert!(refused.to_string().contains("delete the directory"), "{refused}");
+    assert!(refused.to_string().contains("move this directory aside"), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

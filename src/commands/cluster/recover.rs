@@ -125,7 +125,7 @@ async fn finish(
     let sentence = format!(
         "Created cluster {cluster_id} as replica {replica} in {dir}, with all entries of the \
          log{limit}. The old store is in {kept}: delete it once you have checked that no data is \
-         missing. Start the replica with `serve`, then join the other replicas with empty data \
+         missing. Start the replica with `serve`, then join the other replicas with new data \
          directories. Replicas of the old cluster yield to this one if they can reach it, but \
          keep them stopped if you can"
     );
@@ -170,7 +170,7 @@ fn check_no_member_running(others: &[LostMember]) -> anyhow::Result<()> {
         bail!(
             "{} is still running: if a majority of the voters is alive, replace the dead ones with \
              `cluster replace`; otherwise stop all replicas, recover the one whose log ends last, \
-             and join the others to it with empty data directories",
+             and join the others to it with new data directories, keeping the old ones",
             answering.join(" and ")
         );
     }
@@ -178,7 +178,7 @@ fn check_no_member_running(others: &[LostMember]) -> anyhow::Result<()> {
         bail!(
             "an unknown process accepts connections at the address of {}: if it is that replica, \
              stop it permanently; if that replica was recovered or restored before, join this one \
-             to it with an empty data directory instead; if it is another program, make the \
+             to it with a new data directory instead; if it is another program, make the \
              address unreachable from this host; then try again",
             unclear.join(" and of ")
         );

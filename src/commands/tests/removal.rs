@@ -119,7 +119,7 @@ fn leave_again_after_the_replica_has_left_removes_no_other_replica() {
         assert_eq!(three.members(), [2, 3]);
     }
     let (out, _) = three.done("h cluster leave --force");
-    let left = "Replica 1 has left the cluster permanently: delete its data directory\n";
+    let left = "Replica 1 has left the cluster permanently: archive its data directory\n";
     assert_eq!(out, left);
 }
 
@@ -146,7 +146,7 @@ fn leave_again_after_the_replica_has_ended_says_that_it_has_left() {
     identity["removed"] = true.into();
     std::fs::write(&path, identity.to_string()).unwrap();
     let (code, out, err) = call(&ended, "h cluster leave --force", "");
-    let left = "Replica 1 has left the cluster permanently: delete its data directory\n";
+    let left = "Replica 1 has left the cluster permanently: archive its data directory\n";
     assert_eq!((code, out.as_str(), err.as_str()), (0, left, ""));
 }
 

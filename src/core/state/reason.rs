@@ -343,7 +343,7 @@ hydrascale_machine::reasons! {
         "replica {id} runs as incarnation {incarnation}, not {stated_incarnation}: announce it \
          first";
     replica_not_found(id) "replica {id} is not known";
-    replica_removed(id) "replica {id} was removed: clear its data folder and join again";
+    replica_removed(id) "replica {id} was removed: move its data directory aside and join again";
     report_outdated(id) "node {id} has moved on since it reported this";
     requestable_group_as_selector(name)
         "{name} can be requested, so its members cannot be requesters or approvers: name a group \

@@ -134,7 +134,7 @@ impl JoinService {
         }
         Err(Denied::Refused(format!(
             "replica {replica_id} joined with the same key and is a member already; if its data is \
-             lost, empty the data directory and join with a token from `cluster replace`"
+             lost, move the data directory aside and join with a token from `cluster replace`"
         )))
     }
 

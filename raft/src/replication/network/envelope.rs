@@ -217,11 +217,7 @@ impl fmt::Display for Refusal {
             Self::UnknownSender => f.write_str("the cluster has not assigned the id of the sender"),
             Self::WentBack => f.write_str("the data directory of this replica went back in time"),
             Self::Removed { replica } => {
-                write!(
-                    f,
-                    "the cluster permanently removed replica {replica}; delete its data directory \
-                     and join again with a new token as a new replica"
-                )
+                write!(f, "the cluster permanently removed replica {replica}")
             }
         }
     }

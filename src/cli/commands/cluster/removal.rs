@@ -90,7 +90,7 @@ pub(super) async fn remove(args: RemoveArgs, context: &mut Context<'_, '_>) -> a
     })
     .await?;
     let done = format!(
-        "{} is removed and stops by itself if it is still running; delete its data directory. Its \
+        "{} is removed and stops by itself if it is still running; archive its data directory. Its \
          id is not reused",
         member.capitalized_label()
     );
@@ -149,14 +149,14 @@ fn print_leaving(
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     let done = format!(
-        "{} is leaving the cluster and then stops; delete its data directory. Its id is not reused",
+        "{} is leaving the cluster and then stops; archive its data directory. Its id is not reused",
         member.capitalized_label()
     );
     context.out.result(&done, answer)
 }
 
 fn print_left(id: ReplicaId, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let done = format!("Replica {id} has left the cluster permanently: delete its data directory");
+    let done = format!("Replica {id} has left the cluster permanently: archive its data directory");
     let id = id.to_string();
     let value = Value::object(&[("replicaId", id.as_str())]);
     context.out.result(&done, &value)
