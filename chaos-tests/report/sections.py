@@ -37,8 +37,8 @@ def simulation(results):
 
 
 def commands(results):
-    # The attacker sends requests, and does not count their commands.
-    tiers = {name: tier for name, tier in results.items() if not name.endswith(("long-runs", "attacker"))}
+    # The attacker and the careless operator do not count their commands.
+    tiers = {name: tier for name, tier in results.items() if not name.endswith(("long-runs", "attacker", "careless"))}
     sources = {name: [tier["commands"]] for name, tier in tiers.items()}
     if "long-runs" in results:
         sources["real processes"] = [run.get("commands", {}) for run in results["long-runs"]["runs"]]

@@ -1,6 +1,7 @@
 //! The cluster tier: complete replicas with the real state machine, on simulated hosts. All of them
 //! run on one thread, and a seed determines everything. See `cluster/DESIGN.md`.
 
+pub(crate) mod careless;
 mod checks;
 mod child;
 pub(crate) mod entropy;
@@ -28,6 +29,7 @@ mod writers;
 use hydrascale_planted::Bug;
 
 use self::child::simulate;
+pub(crate) use self::child::simulate_careless;
 use self::plan::{Kind, Plan};
 pub(crate) use self::replicas::Replicas;
 use crate::series::{Report, Tier};
@@ -40,9 +42,12 @@ pub(crate) fn run(tier: Tier, seed: u64, planted: Option<Bug>) -> Report {
 fn plan(tier: Tier, seed: u64) -> Plan {
     match tier {
         Tier::Liveness => Plan::of_liveness(seed),
-        Tier::Log | Tier::Cluster | Tier::Attacker | Tier::Tailnets | Tier::Netmaps => {
-            Plan::of(seed)
-        }
+        Tier::Log
+        | Tier::Cluster
+        | Tier::Careless
+        | Tier::Attacker
+        | Tier::Tailnets
+        | Tier::Netmaps => Plan::of(seed),
     }
 }
 

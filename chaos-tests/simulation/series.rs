@@ -62,6 +62,8 @@ pub(crate) enum Tier {
     Cluster,
     /// Complete replicas under faults that never end.
     Liveness,
+    /// Complete replicas whose operator mishandles their data directories.
+    Careless,
     /// The holder of limited rights, who tries to get more.
     Attacker,
     /// Several tailnets, which must not affect each other.
@@ -71,14 +73,22 @@ pub(crate) enum Tier {
 }
 
 impl Tier {
-    pub(crate) const ALL: [Self; 6] =
-        [Self::Log, Self::Attacker, Self::Tailnets, Self::Netmaps, Self::Cluster, Self::Liveness];
+    pub(crate) const ALL: [Self; 7] = [
+        Self::Log,
+        Self::Attacker,
+        Self::Tailnets,
+        Self::Netmaps,
+        Self::Cluster,
+        Self::Liveness,
+        Self::Careless,
+    ];
 
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Log => "log",
             Self::Cluster => "cluster",
             Self::Liveness => "liveness",
+            Self::Careless => "careless",
             Self::Attacker => "attacker",
             Self::Tailnets => "tailnets",
             Self::Netmaps => "netmaps",
@@ -89,6 +99,7 @@ impl Tier {
     pub(crate) fn run(self, seed: u64, planted: Option<Bug>) -> Report {
         match self {
             Self::Cluster | Self::Liveness => return cluster::run(self, seed, planted),
+            Self::Careless => return cluster::simulate_careless(seed, planted),
             Self::Attacker => return attacker::run(seed, planted),
             Self::Tailnets => return tailnets::run(seed, planted),
             Self::Netmaps => return crate::netmaps::local::report(seed, planted),
@@ -112,7 +123,7 @@ impl Tier {
                 return cluster::shrink_and_save(self, failed, planted);
             }
             Self::Attacker => return attacker::shrink(failed, planted),
-            Self::Tailnets | Self::Netmaps => {
+            Self::Careless | Self::Tailnets | Self::Netmaps => {
                 return format!("{failed}\nThis tier does not shrink its logs.");
             }
             Self::Log => {}
@@ -182,7 +193,9 @@ impl Series {
     }
 
     fn add(&mut self, time: Duration, report: Report) {
-        if matches!(self.tier, Tier::Cluster | Tier::Liveness) || !report.violations.is_empty() {
+        if matches!(self.tier, Tier::Cluster | Tier::Liveness | Tier::Careless)
+            || !report.violations.is_empty()
+        {
             println!("{report}");
         }
         if let Some(journal) = &mut self.journal {
@@ -239,6 +252,9 @@ impl Series {
         };
         if self.tier == Tier::Liveness {
             return zero(cluster::lasting_counts()).collect();
+        }
+        if self.tier == Tier::Careless {
+            return zero(cluster::careless::REQUIRED_COUNTS.map(str::to_owned).into()).collect();
         }
         if self.tier == Tier::Attacker {
             return zero(attacker::REQUIRED_COUNTS.map(str::to_owned).into()).collect();
@@ -353,6 +369,12 @@ fn chosen_seeds_of_the_cluster_tier() {
 #[ignore = "run by `make simulate`"]
 fn chosen_seeds_of_the_liveness_tier() {
     run_chosen(Tier::Liveness);
+}
+
+#[test]
+#[ignore = "run by `make simulate`"]
+fn chosen_seeds_of_the_careless_tier() {
+    run_chosen(Tier::Careless);
 }
 
 #[test]

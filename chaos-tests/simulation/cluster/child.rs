@@ -6,14 +6,15 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use hydrascale_planted::{Bug, PLANTED_BUG};
+use serde::{Deserialize, Serialize};
 
 use super::plan::Plan;
 use super::world::{self, violation};
-use super::{entropy, scenario};
+use super::{careless, entropy, scenario};
 use crate::log::shrink_and_save;
 use crate::series::Report;
 
-/// Environment variable with the plan and the directory for the child process.
+/// Environment variable with the simulation and the directory for the child process.
 const ORDER: &str = "HYDRASCALE_SIM_ORDER";
 /// Test that the child process runs.
 const CHILD: &str = "cluster::child::one_simulation";
@@ -24,12 +25,37 @@ const PROCESSOR_TIME_MAX: Duration = Duration::from_secs(180);
 /// Futures of builds without optimisation are large.
 const STACK_BYTES: usize = 64 << 20;
 
+/// Work of a child process.
+#[derive(Serialize, Deserialize)]
+enum Simulation {
+    Plan(Box<Plan>),
+    Careless { seed: u64 },
+}
+
+impl Simulation {
+    fn seed(&self) -> u64 {
+        match self {
+            Self::Plan(plan) => plan.seed,
+            Self::Careless { seed } => *seed,
+        }
+    }
+}
+
 /// Runs the simulation of a plan.
 pub(super) fn simulate(plan: &Plan, planted: Option<Bug>) -> Report {
+    run_child(&Simulation::Plan(Box::new(plan.clone())), planted)
+}
+
+/// Runs a seed of the careless tier.
+pub(crate) fn simulate_careless(seed: u64, planted: Option<Bug>) -> Report {
+    run_child(&Simulation::Careless { seed }, planted)
+}
+
+fn run_child(simulation: &Simulation, planted: Option<Bug>) -> Report {
     let dir = tempfile::tempdir_in("/dev/shm")
         .or_else(|_| tempfile::tempdir())
         .expect("a temporary directory can be created");
-    let order = serde_json::to_string(&(plan, dir.path())).expect("a plan can be serialised");
+    let order = serde_json::to_string(&(simulation, dir.path())).expect("a plan can be serialised");
     let program = std::env::current_exe().expect("path of the test program is known");
     let ran = Command::new(program)
         .args(["--exact", CHILD, "--ignored", "--nocapture"])
@@ -44,7 +70,7 @@ pub(super) fn simulate(plan: &Plan, planted: Option<Bug>) -> Report {
         .find_map(|line| line.split_once(MARK))
         .and_then(|(_, report)| serde_json::from_str(report).ok());
     report.unwrap_or_else(|| Report {
-        seed: plan.seed,
+        seed: simulation.seed(),
         violations: vec![format!("end: the simulation ended with {}", ran.status)],
         ..Report::default()
     })
@@ -56,17 +82,17 @@ fn one_simulation() {
     let Ok(order) = std::env::var(ORDER) else {
         return;
     };
-    let (plan, dir): (Plan, PathBuf) = serde_json::from_str(&order).unwrap();
+    let (simulation, dir): (Simulation, PathBuf) = serde_json::from_str(&order).unwrap();
     entropy::limit_processor_time(PROCESSOR_TIME_MAX);
     // A new thread has drawn no random numbers from the system yet.
     let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
-    let running = thread.spawn(move || run(&plan, &dir)).unwrap();
+    let running = thread.spawn(move || run(&simulation, &dir)).unwrap();
     let report = serde_json::to_string(&running.join().unwrap()).unwrap();
     println!("{MARK}{report}");
 }
 
-fn run(plan: &Plan, dir: &Path) -> Report {
-    world::begin(plan.seed);
+fn run(simulation: &Simulation, dir: &Path) -> Report {
+    world::begin(simulation.seed());
     // Always active, so that logging does not change the simulation.
     tracing_subscriber::fmt()
         .with_ansi(false)
@@ -79,6 +105,13 @@ fn run(plan: &Plan, dir: &Path) -> Report {
         print(panicked);
         violation(format!("no panic: {panicked}"));
     }));
+    match simulation {
+        Simulation::Plan(plan) => run_plan(plan, dir),
+        Simulation::Careless { seed } => careless::run(*seed, dir),
+    }
+}
+
+fn run_plan(plan: &Plan, dir: &Path) -> Report {
     let (mut report, wrong_log) = scenario::run(plan, dir);
     let is_real = hydrascale_planted::process_bug().is_none();
     if let Some(log) = wrong_log.filter(|_| is_real) {

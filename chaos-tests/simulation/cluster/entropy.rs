@@ -78,4 +78,4 @@ extern "C" fn clock_gettime(clock: libc::clockid_t, time: *mut libc::timespec) -
 
 /// System time at the start of a simulation: years after the clocks passed to the replicas, so that
 /// confusing the two is detected.
-const SYSTEM_TIME: Duration = Duration::from_secs(1_800_000_000);
+pub(super) const SYSTEM_TIME: Duration = Duration::from_secs(1_800_000_000);

@@ -87,7 +87,7 @@ impl Process {
     }
 }
 
-fn runtime() -> Runtime {
+pub(super) fn runtime() -> Runtime {
     let mut builder = Builder::new_current_thread();
     let built = builder.enable_time().start_paused(true).build();
     built.expect("a runtime can be created")

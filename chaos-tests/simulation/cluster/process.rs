@@ -176,7 +176,7 @@ fn config(replicas: &Arc<Replicas>, id: u64) -> ReplicaConfig {
     config
 }
 
-fn announcement(cluster: &Cluster) -> Reloadable<Announcement> {
+pub(super) fn announcement(cluster: &Cluster) -> Reloadable<Announcement> {
     let id = cluster.replica_id().0;
     let init = hydrascale_state::testing::init();
     let relay = pb::Relay {

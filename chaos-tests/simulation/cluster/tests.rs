@@ -10,6 +10,8 @@ const FIXED_SEEDS: u64 = 16;
 const SEEDS_MAX: u64 = 96;
 /// Start of a range of liveness seeds that has every trial and every kind of lasting fault.
 const LIVENESS_START: u64 = 132;
+/// Number of careless seeds in every test run: each kind of mistake comes first in one.
+const CARELESS_SEEDS: u64 = 6;
 
 #[test]
 fn fixed_seeds_keep_the_invariants_and_cover_every_command_and_fault() {
@@ -21,6 +23,11 @@ fn fixed_seeds_keep_the_invariants_and_cover_every_command_and_fault() {
 fn a_sound_majority_commits_on_slow_links_and_under_every_kind_of_lasting_fault() {
     let series = Series::new(Tier::Liveness, LIVENESS_START..LIVENESS_START + FIXED_SEEDS).run();
     series.extend_until_covered(LIVENESS_START + SEEDS_MAX).judge();
+}
+
+#[test]
+fn a_careless_operator_stops_no_serving_cluster_and_revives_no_node() {
+    Series::new(Tier::Careless, 1..1 + CARELESS_SEEDS).run().judge();
 }
 
 #[test]

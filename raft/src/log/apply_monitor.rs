@@ -69,6 +69,11 @@ impl ApplyMonitor {
         machine: &Arc<dyn StateMachine>,
         unapplied: impl Iterator<Item = Entry>,
     ) -> io::Result<()> {
+        // A thread that follows the real time would make a simulation depend on the machine.
+        #[cfg(any(test, feature = "testing"))]
+        if crate::world::current().is_some() {
+            return Ok(());
+        }
         let mut store = MonitoredStore {
             data_dir: data_dir.to_owned(),
             machine: Arc::downgrade(machine),
