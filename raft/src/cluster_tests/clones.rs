@@ -1,9 +1,11 @@
 //! Copies of all data directories that have run in a network of their own, and then reach the
 //! original cluster.
 
+use tokio::time::{interval, timeout};
+
 use super::data_dirs::copy;
-use super::harness::{TestCluster, TestReplica, retry_slow_probes};
-use crate::{DialOverrides, ReplicaId, Status};
+use super::harness::{TIMEOUT, TestCluster, TestReplica, retry_slow_probes};
+use crate::{DialOverrides, JoinError, ReplicaId, Status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clones_that_reach_production_halt_and_production_survives_restarts() {
@@ -51,6 +53,27 @@ async fn a_clone_at_the_address_of_a_member_cannot_remove_a_restarting_replica()
     start_all(&mut production, "production").await;
     assert_eq!(production.replicas[2].replica().halted(), None);
     assert_apart(&production, "fenced");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_idle_replica_advances_its_directory_when_a_member_has_met_a_copy() {
+    let cluster = TestCluster::three().await;
+    let [witness, original, _] = &cluster.replicas[..] else { unreachable!() };
+    let id = original.id().0;
+    let incarnations = witness.replica().core().pool.incarnations();
+    let mut probes = interval(witness.replica().core().timing.probe());
+    // More writes than the last entry and the timer cause.
+    for _ in 0..3 {
+        let before = incarnations.seen(id);
+        // The status of an idle replica does not change, so there is no event to wait for.
+        let advance = async {
+            while incarnations.seen(id) == before {
+                incarnations.disputes().note_copy();
+                probes.tick().await;
+            }
+        };
+        timeout(TIMEOUT, advance).await.expect("the original writes");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

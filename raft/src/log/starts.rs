@@ -215,10 +215,10 @@ impl Starts {
         self.overruled.lock().set(witness, seen);
     }
 
-    /// Returns true if this or an earlier start has overruled the claim.
-    pub(crate) fn is_overruled(&self, witness: u64, seen: Progress) -> bool {
+    /// Returns true if this or an earlier start has overruled the claim, whoever made it then.
+    pub(crate) fn is_overruled(&self, seen: Progress) -> bool {
         let overruled = self.overruled.lock();
-        overruled.by_replica.get(&witness).is_some_and(|known| known.is_same_start(seen))
+        overruled.by_replica.values().any(|known| known.is_same_start(seen))
     }
 
     /// Deletes the progress of removed replicas.

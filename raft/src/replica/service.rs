@@ -332,6 +332,9 @@ impl Peer for PeerService {
         if let Some(report) = request.health {
             self.core.note_report(replica_id, report, now());
         }
+        if request.has_met_copy {
+            self.core.pool.incarnations().disputes().note_reported_copy();
+        }
         let suspect_is_gone = request.suspect != 0 && self.core.misses(request.suspect).await;
         Ok(Response::new(pb::IdentifyReply {
             suspect_is_gone,

@@ -40,11 +40,19 @@ pub(crate) async fn check_health(core: Arc<Core>, log: LogStore) {
     let mut ticks = core.activity.checks(core.timing.reconcile());
     let mut running = FuturesUnordered::new();
     let mut write_due = now() + WRITE_INTERVAL;
+    let mut applied = core.applied.clone();
     loop {
         tokio::select! {
             biased;
             Some(()) = running.next() => continue,
             () = ticks.tick() => {}
+        }
+        if core.pool.incarnations().disputes().is_copy_present() {
+            // A copy is recognised by the writes that it lacks, and an idle cluster makes none.
+            write_due = last_tick(now().into(), core.timing.reconcile()).into_std();
+        } else if applied.borrow_and_update().has_changed() {
+            // Only the next probes show how far the last entry has advanced the other replicas.
+            write_due = now() + core.timing.reachable_within();
         }
         let is_urgent = core.advance_health();
         for check in core.due_checks(is_urgent, &mut write_due) {

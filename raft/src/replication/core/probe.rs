@@ -217,6 +217,7 @@ impl Core {
             let request = IdentifyRequest {
                 digest_index,
                 health: self.own_report(),
+                has_met_copy: self.pool.incarnations().disputes().has_met_copy(),
                 ..IdentifyRequest::default()
             };
             let asked = now();

@@ -12,6 +12,8 @@ use crate::timing::{is_within, now};
 const CALLER_KEPT: Duration = Duration::from_secs(30);
 /// Maximum number of reported callers, far above the size of a cluster.
 const CALLERS_MAX: usize = 64;
+/// Time for which a copy counts as present after its last message. It covers several disk checks.
+const COPY_KEPT: Duration = Duration::from_secs(10);
 
 /// Disputes of this start, by the id of the other process.
 #[derive(Debug, Default)]
@@ -26,6 +28,8 @@ struct Inner {
     doubters: BTreeSet<u64>,
     /// Members that have accepted this start.
     accepted_by: BTreeSet<u64>,
+    copy_met_at: Option<Instant>,
+    copy_reported_at: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -37,6 +41,7 @@ struct RejectedCaller {
 impl Disputes {
     /// Records that the process at the address of `replica` has another history.
     pub(super) fn note_responder(&self, replica: u64) {
+        self.note_copy();
         if self.0.lock().responders.insert(replica) {
             tracing::warn!(
                 replica.id = replica,
@@ -48,6 +53,7 @@ impl Disputes {
 
     /// Records a request from a process with another history, which advertises `addr`.
     pub(super) fn note_caller(&self, replica: u64, addr: &str) {
+        self.note_copy();
         let callers = &mut self.0.lock().callers;
         callers.retain(|_, caller| is_within(Some(caller.at), CALLER_KEPT));
         let caller = RejectedCaller { addr: format!("{addr:.260}"), at: now() };
@@ -58,6 +64,26 @@ impl Disputes {
                 "caller has another history than this replica and is ignored"
             );
         }
+    }
+
+    /// Records a message from a process that may run on a copy of a data directory.
+    pub(crate) fn note_copy(&self) {
+        self.0.lock().copy_met_at = Some(now());
+    }
+
+    /// Records that another member has met a copy.
+    pub(crate) fn note_reported_copy(&self) {
+        self.0.lock().copy_reported_at = Some(now());
+    }
+
+    /// Returns true if this replica has just met a copy.
+    pub(crate) fn has_met_copy(&self) -> bool {
+        is_within(self.0.lock().copy_met_at, COPY_KEPT)
+    }
+
+    /// Returns true if this replica or another member has just met a copy.
+    pub(crate) fn is_copy_present(&self) -> bool {
+        self.has_met_copy() || is_within(self.0.lock().copy_reported_at, COPY_KEPT)
     }
 
     /// Records a plausible claim of a caller, unless the member with its id has contradicted it.

@@ -149,10 +149,13 @@ impl Guard {
             return Err(Refusal::Removed { replica: from });
         }
         let continued = checked.filter(|_| !self.is_connected(from));
-        match self.incarnations.admit(from, progress, continued) {
-            true => Ok(()),
-            false => Err(Refusal::OtherStart),
+        if self.incarnations.admit(from, progress, continued) {
+            return Ok(());
         }
+        if continued != checked {
+            self.incarnations.disputes().note_copy();
+        }
+        Err(Refusal::OtherStart)
     }
 
     /// Returns true if the accepted start of `replica` still has a connection. The copy of an idle
@@ -230,7 +233,9 @@ mod tests {
         let original = PeerInfo::certified(PeerName::new("c", 2));
         let copy = PeerInfo::certified(PeerName::new("c", 2));
         assert!(admits(&original, "5.1.10"));
+        assert!(!guard.incarnations.disputes().has_met_copy());
         assert!(!admits(&copy, "6.2.20"));
+        assert!(guard.incarnations.disputes().has_met_copy());
         assert!(admits(&original, "5.1.10"));
         drop(original);
         assert!(admits(&copy, "6.2.20"));

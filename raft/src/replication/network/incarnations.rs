@@ -156,7 +156,7 @@ impl Incarnations {
         if self.is_established() {
             self.0.starts.overrule(from, claim);
         }
-        self.0.starts.is_overruled(from, claim)
+        self.0.starts.is_overruled(claim)
     }
 
     /// Returns true if this replica's directory went back in time: it must not acknowledge
@@ -256,8 +256,9 @@ mod tests {
 
         let next = start(&disk);
         next.check_refusal(2, CLAIM, true);
-        assert!(!next.went_back());
         next.check_refusal(3, CLAIM, true);
+        assert!(!next.went_back());
+        next.check_refusal(3, CLAIM.map(|claim| Progress { nonce: 8, ..claim }), true);
         assert!(next.went_back());
     }
 
