@@ -77,6 +77,22 @@ async fn an_idle_replica_advances_its_directory_when_a_member_has_met_a_copy() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_damaged_clone_does_not_replace_its_running_original() {
+    let (production, mut clones) = fork().await;
+    // The clone has a quorum and no dispute. It reaches production only through its list of peers.
+    let clone = &mut clones.replicas[2];
+    clone.stop().await;
+    clone.config.peers = vec!["production.test:1".to_owned()];
+    clone.start().await;
+    write(clone, "fenced").await;
+    clones.overrides.set("production.test:1", production.overrides.resolve("c.test:1"));
+
+    let refusal = clone.replica().core().rejoin().await.unwrap_err();
+    assert!(matches!(refusal, JoinError::Unavailable { .. }), "{refusal}");
+    assert_eq!(production.replicas[2].replica().core().records.load().repairs().count(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_id_that_the_cluster_has_not_assigned_is_an_outsider() {
     let cluster = TestCluster::single().await;
     let token = cluster.token().await;

@@ -429,6 +429,7 @@ impl Core {
         let time = self.time.stamp();
         let certificate = self.certificate_state();
         pb::IdentifyReply {
+            is_intact: self.damage.get().is_none(),
             cluster_id: self.identity.cluster_id.clone(),
             replica_id: self.id(),
             incarnation: self.incarnation,

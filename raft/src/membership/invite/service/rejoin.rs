@@ -80,10 +80,10 @@ impl JoinService {
         let authority = self.check_request(&join)?;
         let replica_id = match certified {
             // The sender has a copy of the directory of a replica that runs.
-            Some(id)
-                if !request.running && (id == self.core.id() || self.core.answers(id).await) =>
-            {
-                return Err(Denied::Unavailable(format!("replica {id} still responds")));
+            Some(id) if self.contradicts(id, request).await => {
+                let reason =
+                    if request.running { "does not report any damage" } else { "still responds" };
+                return Err(Denied::Unavailable(format!("replica {id} {reason}")));
             }
             Some(id) if self.may_be_clone(id, &join.addr) => {
                 return Err(Denied::Unavailable(format!(
@@ -115,6 +115,17 @@ impl JoinService {
             "replica rejoins under a new id"
         );
         self.grant(&authority, done.replica_id, &join.public_key)
+    }
+
+    /// Returns true if the member `id` does not behave like the sender of `request`.
+    async fn contradicts(&self, id: u64, request: &pb::RejoinRequest) -> bool {
+        let core = &self.core;
+        if id == core.id() {
+            return !request.running || core.damage.get().is_none();
+        }
+        let asked = pb::IdentifyRequest::default();
+        let reply = core.pool.identify(id, core.timing.patience(), asked).await;
+        reply.map_or(request.running, |member| !request.running || member.is_intact)
     }
 
     /// Returns true if the member `id` runs or restarts at another address than `addr`.
