@@ -139,7 +139,8 @@ impl Cluster {
     }
 
     /// Asks for an introduction. Introduces this cluster in return to a conflicting one, and to a
-    /// member with another standing. Returns true if a running member knows no other cluster.
+    /// member with another standing. If a member has answered, returns whether it runs and knows no
+    /// other cluster.
     async fn meet(&self, io: &dyn ConflictIo, place: &Place, route: Route) -> Option<bool> {
         let mut question = new_question();
         let answer = Signed::decode(io.ask(route.clone(), question.encode_to_vec()).await?).ok()?;
@@ -159,12 +160,14 @@ impl Cluster {
         let is_member = trust == Trust::Reached
             && matches!(place, Place::Member(_))
             && other.cluster_id == self.status().cluster_id;
-        let is_undisputed =
-            is_member && (other.is_undisputed || (other.standing.is_none() && other.has_quorum));
+        let is_undisputed = other.is_undisputed || (other.standing.is_none() && other.has_quorum);
         let has_news = if is_member {
             self.with_knowledge(|knowledge, own| {
                 knowledge.merge(own, &other, Instant::now());
-                other.standing.as_ref().is_some_and(|standing| *standing != knowledge.standing)
+                other.standing.as_ref().is_some_and(|standing| {
+                    *standing != knowledge.standing
+                        || other.backup_owner.is_some() != knowledge.backup_owner.is_some()
+                })
             })
         } else {
             self.note(other, trust, question.at_url, at) && trust == Trust::Reached
@@ -174,7 +177,7 @@ impl Cluster {
             question.caller = Some(self.sign(&own, &context));
             io.ask(route, question.encode_to_vec()).await;
         }
-        Some(is_undisputed)
+        is_member.then_some(is_undisputed)
     }
 
     /// Returns true if this replica knows no origin, no node and no change by a user.

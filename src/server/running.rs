@@ -82,6 +82,7 @@ impl RunningReplica {
     ) -> Result<Self, ServeError> {
         let mut startup = Startup::new(config, &replica, machine)?;
         let Startup { reloader, cluster, tasks, .. } = &mut startup;
+        let may_have_old_backups = conflicts::old_backups::check(config, cluster).await;
         let search = conflicts::prepare(config, &replica, cluster);
         let outage_recorder = outage_record::start(reloader, &replica, cluster, tasks);
         // Relay and STUN start before the replica has caught up: clients without a direct path need
@@ -89,8 +90,10 @@ impl RunningReplica {
         let relay = startup.start_relay(listeners.relay)?;
         let handle = relay.handle();
         let stun = StunServer::start(listeners.stun, &handle.health(), handle.identity());
-        conflicts::old_backups::check(config, &startup.cluster).await;
         let background = startup.spawn_background(&handle)?;
+        if may_have_old_backups && let Some(bootstrap) = &config.cluster.bootstrap {
+            search.ask_about_backups(bootstrap.expect).await;
+        }
         search.ask_at_start().await;
         startup.tasks.spawn(search.run());
         let tls = reload.client_tls.as_ref().map(ClientTls::acceptor);

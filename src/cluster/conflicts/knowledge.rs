@@ -75,6 +75,7 @@ impl Knowledge {
         let mut own = Introduction {
             standing: Some(self.standing.clone()),
             outlived: self.outlived.clone(),
+            backup_owner: self.backup_owner.clone(),
             running_since_ms: self.running_since_ms(facts.now_ms),
             ..facts
         };
@@ -141,6 +142,9 @@ impl Knowledge {
             && order(standing) > order(&self.standing)
         {
             self.standing.clone_from(standing);
+        }
+        if self.backup_owner.is_none() {
+            self.backup_owner = member.backup_owner.clone().filter(|id| super::is_cluster_id(id));
         }
         member.outlived.iter().for_each(|copy| self.add_outlived(copy));
         if let Some(since_ms) = member.running_since_ms.filter(|_| member.has_quorum) {

@@ -11,13 +11,17 @@ use futures::StreamExt as _;
 use futures::future::{BoxFuture, join_all, ready};
 use futures::stream::FuturesUnordered;
 use hydrascale_runtime::timers::next_tick;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{Disk, Place, decode};
 use crate::handle::Cluster;
 
 /// Time limit of a round of questions, and so of the delay of a start.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time limit of the wait of an empty replica for the other members.
+const MEMBERS_TIMEOUT: Duration = Duration::from_secs(5);
+/// Pause between the questions during that wait.
+const MEMBERS_RETRY: Duration = Duration::from_millis(200);
 /// Interval between rounds after a start and while there is a conflicting cluster. It doubles after
 /// each round without one.
 const INTERVAL_MIN: Duration = Duration::from_secs(2);
@@ -86,6 +90,35 @@ impl ConflictSearch {
         let disk = Disk { io: Arc::clone(&io), stored };
         cluster.inner.replica.conflicts.disk.get_or_init(|| disk.into());
         Self { cluster: cluster.clone(), peers, io }
+    }
+
+    /// Waits, for at most 5 s, until `expected` replicas have looked for old backups, which only one
+    /// host may have. Returns at once if the cluster is not new and empty, or its fate is decided.
+    pub async fn ask_about_backups(&self, expected: usize) {
+        let is_open = || {
+            self.cluster.is_new_and_empty()
+                && self.cluster.with_knowledge(|knowledge, own| {
+                    knowledge.standing.choice.is_none() && knowledge.concession(own).is_none()
+                })
+        };
+        let asking = async {
+            while is_open() && self.ask_members().await + 1 < expected {
+                sleep(MEMBERS_RETRY).await;
+            }
+        };
+        let _ = timeout(MEMBERS_TIMEOUT, asking).await;
+    }
+
+    /// Returns the number of other members that have answered.
+    async fn ask_members(&self) -> usize {
+        let places = self.places(Round::Thorough);
+        let mut meetings = Vec::new();
+        for place in &places {
+            if let Place::Member(addr) = place {
+                meetings.push(self.cluster.meet(&*self.io, place, Route::Peer(addr.clone())));
+            }
+        }
+        join_all(meetings).await.into_iter().flatten().count()
     }
 
     /// Asks at all places, for at most 2 s. The replica must accept no clients before this returns.

@@ -144,6 +144,23 @@ async fn an_empty_cluster_beside_old_backups_serves_only_after_it_is_kept() {
     assert_eq!(world.serving(), ["o1", "o2"]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_empty_replica_waits_for_the_member_that_has_the_old_backups() {
+    let mut world = World::recovered().await;
+    let early = replica(&world.origin, URL);
+    let host = Host { network: Arc::clone(&world.network), ..Host::default() };
+    let search = ConflictSearch::new(&early, Vec::new(), Arc::new(host));
+    search.ask_about_backups(2).await;
+    assert_eq!(early.halted(), None, "a silent member prevents the start");
+    let late = async {
+        sleep(3 * SECOND).await;
+        world.start("o2").await;
+        world.get("o2").note_backups_of("lost");
+    };
+    tokio::join!(search.ask_about_backups(2), late);
+    assert!(early.halted().is_some_and(|reason| reason.contains("new and empty")));
+}
+
 #[tokio::test]
 async fn a_drill_under_another_url_is_left_alone_unless_it_answers_at_this_one() {
     let origin = replica(&log("a", 1).await, URL);

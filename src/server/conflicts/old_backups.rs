@@ -14,12 +14,12 @@ use tokio::time::timeout;
 const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Tells an empty cluster if all existing backups belong to other clusters. Call it before the
-/// first scheduled backup.
-pub(crate) async fn check(config: &Config, cluster: &Cluster) {
+/// first scheduled backup, and before the replica answers questions. Returns true if it has looked.
+pub(crate) async fn check(config: &Config, cluster: &Cluster) -> bool {
     let forms_by_itself = config.cluster.bootstrap.is_some() || !config.cluster.explicit;
     let is_suspect = forms_by_itself && !config.new_tailnet && cluster.is_new_and_empty();
     let Some(backup) = config.backup.as_ref().filter(|_| is_suspect) else {
-        return;
+        return false;
     };
     let names = list_all(backup.clone()).await;
     let own_id = cluster.status().cluster_id;
@@ -28,6 +28,7 @@ pub(crate) async fn check(config: &Config, cluster: &Cluster) {
     {
         cluster.note_backups_of(&newest.cluster_id);
     }
+    true
 }
 
 /// Lists the locations that can be read. The schedule raises an alarm about the others.
