@@ -263,7 +263,9 @@ impl Registration {
             machine_key: self.machine_key(),
             node_key: self.node_key(),
         });
-        let done = match self.session.control.cluster().propose(op).await {
+        let cluster = self.session.control.cluster();
+        let event = self.logout_event(&cluster.state());
+        let done = match cluster.propose_audited_from_0_2(op, event).await {
             Ok(done) => done,
             // A concurrent request has already logged the node out.
             Err(ProposeError::Refused(refusal)) if refusal.code() == RefusalCode::NotFound => {

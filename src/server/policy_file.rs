@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_cluster::{Cluster, Machine};
+use hydrascale_cluster::{AuditEvent, Cluster, Machine, ProposeError};
 use hydrascale_config::{Config, PolicyMode};
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_policy::{Document, PolicyErrors, PolicyUsers, Warnings, hidden_characters};
@@ -218,7 +218,7 @@ impl PolicyFile {
                 replaces: Some(replaces),
                 ..Default::default()
             };
-            let Err(error) = cluster.propose(cluster.with_references(op).await.into()).await else {
+            let Err(error) = store(cluster, op, is_changed).await else {
                 tracing::info!(path = %self.path.display(), "policy file applied");
                 return Ok(());
             };
@@ -368,6 +368,23 @@ fn plan(state: &State, text: &str, is_changed: bool) -> Plan {
     }
 }
 
+/// Proposes a policy. Only a reload counts as a user's change: an empty or superseded cluster also
+/// applies the file when it starts, and must still yield.
+async fn store(cluster: &Cluster, op: SetPolicy, is_reload: bool) -> Result<(), ProposeError> {
+    let event = AuditEvent {
+        actor: op.author.clone(),
+        source: None,
+        action: "policy.set".to_owned(),
+        target: String::new(),
+    };
+    let command = cluster.with_references(op).await.into();
+    if is_reload {
+        cluster.propose_audited_from_0_2(command, event).await.map(drop)
+    } else {
+        cluster.propose(command).await.map(drop)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use hydrascale_cluster::testing::{Start as _, Tailnet, op};
@@ -399,6 +416,17 @@ mod tests {
         assert!(state.policy_version(1).is_none(), "all versions are kept");
         assert_eq!(plan(&state, "{} // 0", false), Plan::PossiblyOutdated);
         assert_eq!(plan(&state, "{} // 0", true), Plan::Replace(102));
+    }
+
+    #[tokio::test]
+    async fn a_reload_is_a_change_by_a_user_and_a_start_is_not() {
+        let cluster = cluster_with(&[]).await;
+        cluster.finalize_upgrade().await.unwrap();
+        for (text, is_reload) in [("{}", false), (r#"{"acls": []}"#, true)] {
+            let (mut file, _dir) = file(text).await;
+            file.apply(&cluster, is_reload).await.unwrap();
+            assert_eq!(cluster.state().audit_log().last_user_change().is_some(), is_reload);
+        }
     }
 
     /// Returns a policy file with this text that has been read, and its directory, which exists

@@ -1,4 +1,7 @@
 //! Selects the commands after which a backup is due.
+//!
+//! This is wider than [`hydrascale_state::is_user_change`]: what jobs delete and the keys that the
+//! cluster rotates need a backup, but do not show that anybody uses the cluster.
 
 use hydrascale_proto::state::v1::Command;
 use hydrascale_proto::state::v1::command::Op;

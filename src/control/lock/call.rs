@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::http::StatusCode;
-use hydrascale_cluster::ProposeError;
+use hydrascale_cluster::{AuditEvent, ProposeError};
 use hydrascale_policy::Engine;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::lock::{Authority, LOCK_ATTRIBUTE};
@@ -49,7 +49,8 @@ impl Call<'_> {
     }
 
     /// Proposes a command, unless it would be refused: invalid requests must cost no log entry.
-    pub(super) async fn propose(&self, op: Op) -> Result<(), Reply> {
+    /// `action` names it in the audit log.
+    pub(super) async fn propose(&self, action: &str, op: Op) -> Result<(), Reply> {
         let state = self.control.cluster().state();
         let now = self.control.now();
         let check = move || match state.would_refuse(&op, now) {
@@ -57,7 +58,13 @@ impl Call<'_> {
             None => Ok(op),
         };
         let op = self.control.lock_limiter().compute(check).await?;
-        match self.control.cluster().propose(op).await {
+        let event = AuditEvent {
+            actor: format!("node {} ({})", self.node.id, self.node.given_name),
+            source: None,
+            action: action.to_owned(),
+            target: "Tailnet Lock".to_owned(),
+        };
+        match self.control.cluster().propose_audited_from_0_2(op, event).await {
             Ok(_) => Ok(()),
             Err(ProposeError::Refused(refusal)) => Err(conflict(refusal.message)),
             Err(error) => Err(Reply::unavailable(error)),

@@ -26,7 +26,7 @@ pub(super) async fn begin(call: &Call<'_>, request: TkaRequest) -> Result<TkaRes
         node_id: call.node.id.0,
         genesis: call.control.lock_limiter().compute(verify).await?,
     };
-    call.propose(Op::BeginLock(op)).await?;
+    call.propose("lock.begin", Op::BeginLock(op)).await?;
     let state = call.control.cluster().state();
     let nodes = state.nodes().map(|node| {
         let key = state.lock().key_of(node.id);
@@ -57,10 +57,10 @@ pub(super) async fn finish(call: &Call<'_>, request: TkaRequest) -> Result<TkaRe
     let signatures: Vec<Bytes> = call.control.lock_limiter().compute(verify).await?;
     for chunk in signatures.chunks(SIGNATURES_PER_COMMAND) {
         let op = pb::SignNodes { signatures: chunk.to_vec() };
-        call.propose(Op::SignNodes(op)).await?;
+        call.propose("lock.sign", Op::SignNodes(op)).await?;
     }
     let op = pb::EnableLock { genesis_hash: Bytes::copy_from_slice(&chain.head().0) };
-    call.propose(Op::EnableLock(op)).await?;
+    call.propose("lock.enable", Op::EnableLock(op)).await?;
     tracing::info!(nodes = signatures.len(), "tailnet lock enabled");
     let keys = call.state.nodes().map(|node| call.state.lock().key_of(node.id));
     let nodes = keys.filter(Option::is_none).count();
@@ -92,7 +92,7 @@ pub(super) async fn disable(call: &Call<'_>, request: TkaRequest) -> Result<TkaR
     };
     let value = Bytes::copy_from_slice(&value);
     let op = pb::DisableLock { secret, value };
-    call.propose(Op::DisableLock(op)).await?;
+    call.propose("lock.disable", Op::DisableLock(op)).await?;
     tracing::info!("tailnet lock disabled");
     Ok(TkaResponse::Done {})
 }

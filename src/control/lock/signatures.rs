@@ -41,7 +41,7 @@ pub(super) async fn sign(call: &Call<'_>, request: &TkaRequest) -> Result<TkaRes
             call.require_administrator().await?;
         }
         let op = pb::SignNodes { signatures: vec![signature.bytes().clone()] };
-        call.propose(Op::SignNodes(op)).await?;
+        call.propose("lock.sign", Op::SignNodes(op)).await?;
         tracing::info!(signed.id = node.id.0, "node key signed");
     }
     Ok(TkaResponse::Done {})

@@ -72,7 +72,7 @@ pub(super) async fn send(call: &Call<'_>, request: TkaRequest) -> Result<TkaResp
             .map_err(|error| refusal(call, error))?;
         if !updates.is_empty() {
             let op = pb::UpdateLock { updates, may_fork };
-            call.propose(Op::UpdateLock(op)).await?;
+            call.propose("lock.update", Op::UpdateLock(op)).await?;
             tracing::info!("trusted keys of tailnet lock changed");
         }
     }

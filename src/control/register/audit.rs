@@ -1,4 +1,4 @@
-//! Audit records of registrations that are refused. Apply records the others.
+//! Audit records of logouts, and of registrations that are refused. Apply records the others.
 
 use hydrascale_cluster::AuditEvent;
 use hydrascale_state::secret::{SecretKind, SecretText};
@@ -25,6 +25,19 @@ impl Registration {
             source: Some(self.session.peer.address),
             action: "node.login".to_owned(),
             target: target.join(", "),
+        }
+    }
+
+    /// Describes this request as a logout.
+    pub(super) fn logout_event(&self, state: &State) -> AuditEvent {
+        let node = state.node_by_node_key(&self.request.node_key);
+        let name =
+            node.map_or_else(String::new, |node| format!("node {} ({})", node.id, node.given_name));
+        AuditEvent {
+            actor: name.clone(),
+            source: Some(self.session.peer.address),
+            action: "node.logout".to_owned(),
+            target: name,
         }
     }
 }

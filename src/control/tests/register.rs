@@ -140,6 +140,21 @@ async fn logout_expires_a_node_and_deletes_an_ephemeral_one() {
 }
 
 #[tokio::test]
+async fn a_logout_counts_as_a_change_by_a_user() {
+    let server = TestServer::start().await;
+    server.cluster.finalize_upgrade().await.unwrap();
+    let key = server.create_key(server.create_user("ann").await, |_| {}).await;
+    let client = TestClient::new(1);
+    let session = client.dial(&server).await;
+    session.register(&client.register_request(with_key(&key))).await;
+    session.register(&client.register_request(json!({ "Expiry": LOGOUT }))).await;
+    let state = server.cluster.state();
+    let record = state.audit_log().last_user_change().unwrap();
+    assert_eq!(record.entry.as_ref().unwrap().action, "node.logout");
+    assert_eq!(hydrascale_state::AuditChain::of(record).name(), "joins");
+}
+
+#[tokio::test]
 async fn a_logout_of_a_stranger_begins_no_login() {
     let server = TestServer::start().await;
     let client = TestClient::new(1);

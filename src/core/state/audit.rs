@@ -34,8 +34,8 @@ pub enum AuditChain {
     Changes,
     /// Logins, which every user can cause.
     Logins,
-    /// Logins with pre-auth keys, the keys that clients create for them, and host names: what every
-    /// machine can cause.
+    /// Logins with pre-auth keys, the keys that clients create for them, logouts, signatures and
+    /// host names: what every machine can cause.
     Joins,
     /// Refused attempts of authenticated callers.
     Refusals,
@@ -58,7 +58,9 @@ impl AuditChain {
         match entry.refusal {
             Some(_) if entry.actor.is_empty() => Self::Anonymous,
             Some(_) => Self::Refusals,
-            None if action == AUDIT_WITHDRAWAL_ACTION => Self::Joins,
+            None if matches!(action, AUDIT_WITHDRAWAL_ACTION | "node.logout" | "lock.sign") => {
+                Self::Joins
+            }
             None if matches!(action, "node.login" | "user.refresh" | "ssh.check")
                 || action.starts_with("session.")
                 || action.ends_with(".sign_in")

@@ -19,8 +19,10 @@ const IGNORED_ACTIONS: [&str; 5] =
     ["join_token.", "replica.", "service.advertise", "ssh.record", "tailnet.enter"];
 /// Actions that change a tailnet, although only their request is recorded.
 const BULK_ACTIONS: [&str; 2] = ["tailnet.import", "tailnet.restore"];
+/// Changes that users make with their clients, outside the chain of administrative changes.
+const CLIENT_ACTIONS: [&str; 3] = ["lock.sign", "node.login", "node.logout"];
 
-/// Returns true for the record of an administrative change or of a node's login.
+/// Returns true for the record of an administrative change, or of a node's login or logout.
 pub fn is_user_change(record: &AuditRow) -> bool {
     let Some(entry) = &record.entry else {
         return false;
@@ -31,7 +33,7 @@ pub fn is_user_change(record: &AuditRow) -> bool {
             !AUTOMATIC_ACTORS.iter().any(|actor| entry.actor.starts_with(actor))
                 && !IGNORED_ACTIONS.iter().any(|action| entry.action.starts_with(action))
         }
-        AuditChain::Logins | AuditChain::Joins => entry.action == "node.login",
+        AuditChain::Logins | AuditChain::Joins => CLIENT_ACTIONS.contains(&entry.action.as_str()),
         AuditChain::Refusals | AuditChain::Anonymous => false,
     }
 }
