@@ -69,6 +69,8 @@ struct ClusterStatus {
     /// Reason for which this replica has stopped serving.
     halted: Option<String>,
     upgrade: Upgrade,
+    /// Earliest expiry of the certificate files that the responding replica presents to clients.
+    tls_certificate_expiry: Option<Time>,
     /// The findings as lines of text.
     warnings: Vec<String>,
     findings: Vec<Finding>,
@@ -164,6 +166,8 @@ struct Upgrade {
     /// True if any one replica can be restarted now.
     safe: bool,
     waits_for: Vec<String>,
+    /// Problems with which the replicas would still start. Present only with `preflight=true`.
+    preflight_warnings: Option<Vec<String>>,
     /// Names of the replicas that require a manual raise of the feature level.
     held_by: Vec<String>,
     /// Next step for the operator.
