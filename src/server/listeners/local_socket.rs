@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::fs;
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::os::unix::net::SocketAddr;
 use std::path::Path;
 
 use axum::serve::Listener;
@@ -45,6 +46,17 @@ pub(crate) async fn bind(path: &Path, mode: u32) -> io::Result<UnixListener> {
     let dir = path.parent().unwrap_or_else(|| Path::new("."));
     fs::create_dir_all(dir)?;
     bind_in(&dir.join(staging_name(path)), path, mode)
+}
+
+/// Checks that a socket can have this path, without creating anything.
+///
+/// # Errors
+/// The path is a directory, or is too long for a socket.
+pub(crate) fn check_path(path: &Path) -> io::Result<()> {
+    if path.symlink_metadata().is_ok_and(|metadata| metadata.is_dir()) {
+        return Err(io::ErrorKind::IsADirectory.into());
+    }
+    SocketAddr::from_pathname(path.with_file_name(staging_name(path)).join(STAGED_NAME)).map(drop)
 }
 
 /// Returns the name of the private directory, next to the socket, in which the socket is created.

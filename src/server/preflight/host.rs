@@ -10,7 +10,8 @@ use hydrascale_raft::Replica;
 use rustix::fs::{Access, access};
 
 use super::{Preflight, StartProblem};
-use crate::listeners::cannot_listen;
+use crate::error::ServeError;
+use crate::listeners::{cannot_listen, local_socket};
 
 /// Listeners that a replica starts without.
 const OPTIONAL_LISTENERS: [&str; 2] = ["grpc_listen_addr", "tls_letsencrypt_listen"];
@@ -23,7 +24,11 @@ pub(super) fn check(next: &Config, running: &Config, cluster_id: &str, found: &m
     {
         found.fail(StartProblem::DataDir(data_dir.clone()));
     }
-    let socket_dir = next.listeners.unix_socket.with_file_name(".");
+    let socket = &next.listeners.unix_socket;
+    if let Err(source) = local_socket::check_path(socket) {
+        found.fail(ServeError::Socket { path: socket.clone(), source });
+    }
+    let socket_dir = socket.with_file_name(".");
     for (key, path) in [("cluster.data_dir", data_dir.clone()), ("unix_socket", socket_dir)] {
         if let Err(source) = check_writable(&path) {
             found.fail(StartProblem::NotWritable { key, path, source });

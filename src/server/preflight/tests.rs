@@ -73,6 +73,19 @@ async fn a_broken_policy_file_prevents_the_start_only_without_a_stored_policy() 
 }
 
 #[tokio::test]
+async fn a_socket_path_that_is_a_directory_or_too_long_prevents_the_start() {
+    let host = Host::new();
+    let config = host.configure("");
+    let (cluster, _control) = Tailnet::builder().start().await;
+    fs::create_dir(host.0.path().join("run")).unwrap();
+    for name in ["run".to_owned(), "s".repeat(110)] {
+        host.write("config.yaml", &CONFIG.replace(": socket", &format!(": {name}")));
+        let errors = check(&config, &cluster).await.error_lines();
+        assert!(errors.iter().any(|error| error.contains("unix_socket")), "{errors:?}");
+    }
+}
+
+#[tokio::test]
 async fn no_trace_endpoint_prevents_the_start() {
     let host = Host::new();
     let (cluster, _control) = Tailnet::builder().start().await;
