@@ -1,5 +1,7 @@
 //! Alarms: failures outside the cluster that `cluster status` shows on every replica.
 
+mod downgrade;
+
 use hydrascale_proto::state::v1::SetAlarm;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::LEVEL_0_2;
@@ -102,7 +104,7 @@ impl Cluster {
             return;
         }
         let own = format!("{prefix}{}", self.replica_id());
-        match alarm {
+        match alarm.filter(|_| !self.has_withdrawn(prefix)) {
             Some(alarm) => self.raise_alarm(&own, alarm).await,
             None => self.clear_alarm(&own).await,
         }
@@ -114,6 +116,9 @@ impl Cluster {
             && self.leads()
         {
             self.clear_alarm(subject).await;
+        }
+        if let Some(subject) = self.alarm_of_downgraded_replica(prefix) {
+            self.clear_alarm(&subject).await;
         }
     }
 
