@@ -295,8 +295,9 @@ impl Cluster {
             return Err(ProposeError::Unavailable { reason });
         }
         if self.inner.additional.is_none() {
-            Box::pin(self.inner.change_rate.admit(&op, proposer, &self.inner.view, self.metrics()))
-                .await?;
+            let Inner { proposals, change_rate, view, .. } = &*self.inner;
+            let rate_max = proposals.charge_reserve(&op, proposer)?;
+            Box::pin(change_rate.admit(&op, proposer, rate_max, view, self.metrics())).await?;
         }
         Ok(op)
     }

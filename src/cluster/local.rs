@@ -33,6 +33,7 @@ struct Log {
     loses_outcomes: bool,
     /// True if no replica gets answers from the others.
     is_cut_off: bool,
+    is_short_of_space: bool,
     /// Number of committed entries that no replica has applied yet.
     behind: u64,
     /// Number of proposals and linearizable reads of the lagging replicas.
@@ -158,6 +159,7 @@ impl LocalControl {
             leader_lost_at: None,
             loses_outcomes: false,
             is_cut_off: false,
+            is_short_of_space: false,
             behind: 0,
             lagging_rounds: 0,
             status: Status {
@@ -249,6 +251,11 @@ impl LocalControl {
             level_max: 1,
             ..Default::default()
         })
+    }
+
+    /// Simulates that all disks are nearly full, while `is_short` is true.
+    pub fn set_short_of_space(&self, is_short: bool) {
+        self.log.lock().is_short_of_space = is_short;
     }
 
     /// Simulates that no replica gets answers from the others, while `cut_off` is true.
@@ -400,6 +407,10 @@ impl Consensus for LocalConsensus {
 
     fn lineage(&self) -> Lineage {
         self.control.log.lock().lineage.clone()
+    }
+
+    fn is_short_of_space(&self) -> bool {
+        self.control.log.lock().is_short_of_space
     }
 
     fn outage(&self) -> Option<Outage> {

@@ -23,6 +23,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tracing::{Instrument, Span};
 
+use self::disk_space::ReserveUse;
 use self::entry::{inner_op, send, send_revocations};
 use self::log_share::LogShare;
 use self::transfer::{LARGE_BYTES, TransferShare};
@@ -95,6 +96,7 @@ pub(super) struct Proposals {
     reports: mpsc::Sender<QueuedProposal>,
     consensus: Arc<dyn Consensus>,
     share: Arc<LogShare>,
+    reserve_use: Arc<ReserveUse>,
     metrics: ClusterMetrics,
 }
 
@@ -119,6 +121,7 @@ impl Proposals {
             reports: spawn(Queue::Report),
             consensus,
             share: Arc::clone(share),
+            reserve_use: Arc::default(),
             metrics,
         }
     }

@@ -78,16 +78,18 @@ pub(crate) struct ChangeRate {
 
 impl ChangeRate {
     /// Waits until the quota and the share of the log allow a further change. A caller that stops
-    /// waiting has used nothing.
+    /// waiting has used nothing. `rate_max` lowers the quota while disk space is short.
     pub(crate) async fn admit(
         &self,
         op: &Op,
         proposer: Proposer<'_>,
+        rate_max: Option<u64>,
         view: &View,
         metrics: &ClusterMetrics,
     ) -> Result<(), ProposeError> {
         let kind = queue_of(op);
-        let (queue, rate) = match (kind, view.state().quota(Quota::ChangesPerSecond)) {
+        let quota = view.state().quota(Quota::ChangesPerSecond).into_iter().chain(rate_max).min();
+        let (queue, rate) = match (kind, quota) {
             _ if matches!(proposer, Proposer::Operator) => return Ok(()),
             (Queue::Report, _) | (_, None) => return Ok(()),
             (Queue::Admin, Some(rate)) => (&self.administration, rate),
@@ -119,8 +121,9 @@ impl ChangeRate {
             return Ok(());
         }
         metrics.limit_hit(Limit::ChangesPerSecond);
+        let cause = rate_max.map_or("", |_| ", because the disks of all replicas are nearly full");
         let reason = format!(
-            "the tailnet exceeds its quota changes_per_second of {rate} or its share of the log"
+            "the tailnet exceeds its quota changes_per_second of {rate} or its share of the log{cause}"
         );
         Err(ProposeError::Unavailable { reason })
     }

@@ -57,6 +57,34 @@ impl Theft {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_flood_of_edits_does_not_use_up_the_last_disk_space() {
+    let (first, control) = Tailnet::builder().start().await;
+    let acme = first.create_tailnet("acme").await;
+    let key = Some(propose(&acme, None, op::api_key(1, None, &["all"]).into()).await.unwrap().id);
+    let user = acme.ok(op::create_user("bob")).await.id;
+    let edit = || op::set_policy(&format!("{{}}{}", " ".repeat(600_000)));
+    control.set_short_of_space(true);
+    for _ in 0..2 {
+        propose(&acme, key, edit()).await.unwrap();
+        // Repays the share of the log.
+        sleep(Duration::from_secs(60)).await;
+    }
+    let error = propose(&acme, key, edit()).await.unwrap_err();
+    assert!(error.to_string().contains("nearly full"), "{error}");
+
+    let start = Instant::now();
+    for _ in 0..10 {
+        propose(&acme, key, op::suspend(user, true)).await.unwrap();
+    }
+    assert!(start.elapsed() >= Duration::from_secs(7), "revocations commit, but slowly");
+    propose(&acme, None, edit()).await.expect("an operator has no limit");
+
+    sleep(Duration::from_secs(60)).await;
+    control.set_short_of_space(false);
+    propose(&acme, key, edit()).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_thief_with_child_keys_does_not_starve_revocations() {
     let theft = Theft::start().await;
     let user = theft.acme.ok(op::create_user("bob")).await.id;
