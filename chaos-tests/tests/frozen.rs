@@ -67,6 +67,7 @@ fn release_scenarios() -> Vec<Scenario> {
     let mut all = scenarios! {
         LONG_LIMIT, NEEDS;
         "relayed traffic passes the leader when two followers lose their link" => followers::broken_link,
+        "HAProxy moves clients off a path that drops large packets" => silent::large_packets,
         "a replica that was frozen gives no access back without a quorum" => minority::thawed,
         "clients move to the last relay after 15 minutes without a quorum" => minority::last_relay_late,
     };

@@ -1,10 +1,11 @@
-//! Routing rules that block packets inside the namespace.
+//! Routing and traffic control rules that block packets inside the namespace.
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::process::Command;
 
 use anyhow::Result;
 
-use super::netns::ip;
+use super::netns::{ip, run};
 use super::sites::Host;
 
 /// Unused address with a fixed neighbour entry: packets that are routed to it leave through `a0` and
@@ -20,6 +21,7 @@ const SILENCE: &str = "pref 5 blackhole";
 pub struct Blocked {
     rules: Vec<String>,
     silenced: Vec<Host>,
+    has_qdisc: bool,
 }
 
 impl Blocked {
@@ -37,6 +39,18 @@ impl Blocked {
         host.configure(&format!("rule add {SILENCE}"))?;
         self.silenced.push(host.clone());
         Ok(())
+    }
+
+    /// Drops the packets of more than 1,400 bytes that `source` sends. Only one source is supported.
+    pub fn drop_large_packets(&mut self, source: SocketAddr) -> Result<()> {
+        tc("qdisc add dev lo root handle 1: htb")?;
+        self.has_qdisc = true;
+        tc("class add dev lo parent 1: classid 1:1 htb rate 1gbit quantum 1500")?;
+        // A token bucket drops frames that exceed its size, which includes the Ethernet header.
+        tc("qdisc add dev lo parent 1:1 tbf rate 100mbit burst 1414 limit 1000000")?;
+        let selector =
+            format!("match ip src {}/32 match ip sport {} 0xffff", source.ip(), source.port());
+        tc(&format!("filter add dev lo parent 1: protocol ip u32 {selector} flowid 1:1"))
     }
 
     /// Makes connections and datagrams to `address` fail at once.
@@ -57,6 +71,9 @@ impl Blocked {
 
 impl Drop for Blocked {
     fn drop(&mut self) {
+        if self.has_qdisc {
+            let _ = tc("qdisc del dev lo root");
+        }
         for host in &self.silenced {
             let _ = host.configure(&format!("rule del {SILENCE}"));
         }
@@ -65,4 +82,8 @@ impl Drop for Blocked {
             let _ = ip(&format!("rule del {rule}"));
         }
     }
+}
+
+fn tc(words: &str) -> Result<()> {
+    run(Command::new("tc").args(words.split_whitespace()))
 }

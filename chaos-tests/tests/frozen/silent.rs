@@ -18,7 +18,9 @@ use hydrascale_kit::reverse_proxy::ReverseProxy;
 use hydrascale_kit::{Context, homes};
 use tokio::time::{sleep, timeout};
 
-use crate::frozen::observe::{lacks_peer, peer, reach_each_other, time_until, until, wait_home};
+use crate::frozen::observe::{
+    STEP_LIMIT, lacks_peer, peer, reach_each_other, time_until, until, wait_home,
+};
 
 /// Time after which a measurement ends without a result. It is longer than the client's watchdog
 /// (120 s) and than its TCP keep-alives (150 s).
@@ -125,6 +127,36 @@ pub(crate) async fn measure(context: Context, front: Front, fault: Fault) -> Res
     // The end of the process would close the connections.
     cluster.check_alive()?;
     report(&context, front, [revoked, relayed])
+}
+
+/// The replica stays healthy, but its large packets do not reach the balancer. Its clients must
+/// leave, because the next large netmap would stall their map streams.
+pub(crate) async fn large_packets(context: Context) -> Result<()> {
+    let front = Front::Haproxy;
+    let mut cluster = Cluster::start_with(&context, 3, front.options()).await?;
+    let balancer = Balancer::start_with(&context, Tls::Replicas).await?;
+    let [laptop, server, lost] =
+        join_at(&context, &cluster, 0, &front.url(), Some(&balancer)).await?;
+    let lost_id = lost.id().await?;
+    drop(lost);
+    balancer.wait_checked().await?;
+
+    let victim = cluster.replica(0)?;
+    let other = cluster.replica(1)?;
+    let mut blocked = Blocked::default();
+    blocked.drop_large_packets(victim.client_address())?;
+    balancer.wait_not_ready(0, STEP_LIMIT).await?;
+    let has_left =
+        async || victim.metric("hydrascale_map_streams").await.is_ok_and(|streams| streams < 1.0);
+    until("the clients have left the replica", has_left).await?;
+    until("the node is deleted", async || delete(other, &lost_id).await).await?;
+    let is_revoked =
+        async || lacks_peer(&laptop, "lost").await && lacks_peer(&server, "lost").await;
+    until("the clients have the revocation", is_revoked).await?;
+
+    drop(blocked);
+    balancer.wait_checked().await?;
+    cluster.check_alive()
 }
 
 /// The read timeout of a proxy must not end the sessions of a healthy replica.
