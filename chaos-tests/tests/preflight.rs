@@ -12,9 +12,10 @@ use hydrascale_kit::cluster::{Cluster, Options, Tls};
 use hydrascale_kit::log::Mark;
 use hydrascale_kit::network::address::{PEER_PORT, replica_ip};
 use hydrascale_kit::program::Program;
-use hydrascale_kit::{Context, Group, Scenario, wait};
+use hydrascale_kit::{Context, Group, Scenario, seaweedfs, wait};
 use hydrascale_raft::SealingKeys;
 use serde_json::Value;
+use tokio::process::Command;
 
 const LIMIT: Duration = Duration::from_secs(1200);
 /// Time limit for one step, which includes two intervals of the background check.
@@ -38,7 +39,7 @@ pub(crate) fn group() -> Group {
         Scenario::new(
             "each broken input is either survived or reported before the restart",
             LIMIT,
-            &[Program::Server],
+            &[Program::Server, Program::SeaweedFs, Program::Curl],
             |context| each_input(context).boxed_local(),
         ),
         Scenario::new(
@@ -58,7 +59,9 @@ pub(crate) fn group() -> Group {
 
 /// Takes its cases from the keys that the configuration reader knows, so it covers new settings.
 async fn each_input(context: Context) -> Result<()> {
+    let _storage = seaweedfs::start(&context).await?;
     let mut cluster = start(&context, 3).await?;
+    wait_for_backup(&cluster).await?;
     let dir = cluster.replica(VICTIM)?.dir().to_owned();
     let path = dir.join("config.yaml");
     let original = fs::read_to_string(&path)?;
@@ -166,11 +169,16 @@ async fn during_repair(context: Context) -> Result<()> {
     Ok(())
 }
 
-/// Starts a cluster that uses as many inputs as possible. None of the configured servers exists.
+/// Starts a cluster that uses as many inputs as possible. It starts none of their servers.
 async fn start(context: &Context, size: usize) -> Result<Cluster> {
     for name in ["sealing.key", "rejoin.key"] {
         SealingKeys::add_to_file(&context.scratch().join(name))?;
     }
+    let mut generate = Command::new(Program::Server.path());
+    generate
+        .args(["generate", "recovery-secret", "--file"])
+        .arg(context.scratch().join("recovery.key"));
+    ensure!(generate.output().await?.status.success(), "no recovery secret was generated");
     for (name, text) in [
         ("policy.json", POLICY),
         ("records.json", "[]"),
@@ -194,7 +202,7 @@ async fn start(context: &Context, size: usize) -> Result<Cluster> {
         derp_lines: "\n    private_key_path: relay.key\n  paths: ../derp.yaml",
         blocks: "policy: {path: ../policy.json}
 otlp: {endpoint: 'https://127.0.0.1:1', sample_ratio: 0}
-backup: {directory: backups}
+backup: {directory: backups, url: 's3://example-backups/test', recovery_secret_file: ../recovery.key}
 oidc:
   issuer: https://127.0.0.1:1
   only_start_if_oidc_is_available: false
@@ -205,6 +213,15 @@ oidc:
         ..Options::default()
     };
     Cluster::start_with(context, size, options).await
+}
+
+async fn wait_for_backup(cluster: &Cluster) -> Result<()> {
+    let exists = async || {
+        let listed =
+            cluster.replica(0)?.command(&["backup", "list", "s3://example-backups/test"]).await?;
+        listed.get(0).map(drop).context("the bucket has no backup")
+    };
+    wait::until_ok("the bucket works", STEP_LIMIT, exists).await
 }
 
 async fn wait_healthy(cluster: &Cluster) -> Result<()> {
