@@ -1,6 +1,8 @@
 //! If `cluster upgrade check` allows a restart, the restart succeeds. If an input would prevent it,
 //! the status warns and the check refuses.
 
+mod traces;
+
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
@@ -53,6 +55,12 @@ pub(crate) fn group() -> Group {
             LIMIT,
             &[Program::Server],
             |context| during_repair(context).boxed_local(),
+        ),
+        Scenario::new(
+            "traces reach an HTTPS collector only if its certificate is trusted",
+            LIMIT,
+            &[Program::Server],
+            |context| traces::over_https(context).boxed_local(),
         ),
     ])
 }

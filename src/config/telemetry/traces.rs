@@ -90,7 +90,8 @@ pub fn check_exporter(config: &OtlpConfig) -> Result<(), ExporterError> {
 
 fn exporter(config: &OtlpConfig) -> Result<SpanExporter, ExporterError> {
     let mut builder = SpanExporter::builder().with_tonic().with_endpoint(&config.endpoint);
-    // The library's default TLS settings trust no certificate.
+    // opentelemetry-otlp 0.33.1 trusts no root certificate by default, even with its feature
+    // `tls-roots`: src/exporter/tonic/mod.rs:314 uses an empty `ClientTlsConfig::new()` for HTTPS.
     if !config.endpoint.starts_with("http://") {
         builder = builder.with_tls_config(ClientTlsConfig::new().with_native_roots());
     }
