@@ -6,6 +6,7 @@
 //! cluster created from a backup is a new cluster with its own id, authority and first replica;
 //! replicas of the old cluster cannot join it.
 
+mod ancestor;
 mod contact;
 mod new_cluster;
 mod recover;
@@ -16,6 +17,7 @@ mod tests;
 
 use std::io;
 
+pub use self::ancestor::Ancestor;
 pub use self::contact::ContactResult;
 pub use self::recover::stopped::{StateVersion, read_stopped};
 pub use self::recover::{
@@ -28,7 +30,7 @@ use hydrascale_runtime::chain;
 use crate::log::engine::{KeyRange, Read, Table};
 use crate::log::load::Position;
 use crate::log::meta;
-use crate::log::records::{ClusterRecords, level_of};
+use crate::log::records::{ClusterRecords, ORIGIN_KEY, level_of};
 use crate::log::snapshot::{
     SnapshotError, SnapshotHeader, SnapshotReader, SnapshotWriter, snapshot_position,
 };
@@ -61,6 +63,9 @@ pub struct BackupInfo {
     pub replicas: Vec<(ReplicaId, String)>,
     /// Peer addresses of these members.
     pub addrs: Vec<String>,
+    /// Clusters from which this one descends, the nearest first. They are not in the header, so
+    /// only [`read_backup`] returns them.
+    pub ancestors: Vec<Ancestor>,
 }
 
 impl BackupInfo {
@@ -86,6 +91,7 @@ impl BackupInfo {
             term: position.applied.map_or(0, |id| id.committed_leader_id().term),
             replicas: members.map(|(id, member)| (ReplicaId(*id), member.name.clone())).collect(),
             addrs: member_addrs(&position),
+            ancestors: Vec::new(),
         }
     }
 }
@@ -121,15 +127,17 @@ pub fn read_backup(
     mut row: impl FnMut(Row) -> Result<(), MachineError>,
 ) -> Result<BackupInfo, BackupError> {
     let mut reader = open(input, FEATURE_LEVELS)?;
+    let mut ancestors = Vec::new();
     while let Some((table, rows)) = reader.next_block()? {
-        if table != Table::State {
-            continue;
-        }
         for (key, value) in rows {
-            row(Row { key, value }).map_err(BackupError::Row)?;
+            if table == Table::State {
+                row(Row { key, value }).map_err(BackupError::Row)?;
+            } else if table == Table::Cluster && key == ORIGIN_KEY {
+                ancestors = ancestor::decode(&value)?;
+            }
         }
     }
-    Ok(BackupInfo::of(&reader))
+    Ok(BackupInfo { ancestors, ..BackupInfo::of(&reader) })
 }
 
 /// Writes the rows of `view` as a backup.

@@ -58,7 +58,7 @@ pub use hydrascale_machine::{
 };
 
 pub use self::backup::{
-    BackupError, BackupInfo, BackupStream, ContactResult, Loss, LostMember, RecoverError,
+    Ancestor, BackupError, BackupInfo, BackupStream, ContactResult, Loss, LostMember, RecoverError,
     Recovered, RestoreError, Restored, StateVersion, examine, is_recovery_interrupted, read_backup,
     read_stopped, recover, restore,
 };

@@ -7,6 +7,7 @@ mod catalog;
 mod directory;
 mod error;
 mod generations;
+mod lineage;
 mod location;
 mod name;
 mod schedule;

@@ -9,7 +9,9 @@ pub(crate) mod trigger;
 
 use std::io::{self, Read};
 
-use hydrascale_raft::{BackupError, BackupInfo, KeyId, MachineError, read_backup, sealed_under};
+use hydrascale_raft::{
+    Ancestor, BackupError, BackupInfo, KeyId, MachineError, read_backup, sealed_under,
+};
 use hydrascale_state::State;
 use hydrascale_tailnets::{DecodedRow, Loader, Tailnets};
 use hydrascale_types::Timestamp;
@@ -26,6 +28,9 @@ pub use self::saved::{CarryOver, SavedState};
 pub struct Contents {
     /// Id (UUID) of the cluster.
     pub cluster_id: String,
+    /// Clusters from which it was restored or recovered.
+    #[serde(skip)]
+    pub ancestors: Vec<Ancestor>,
     /// Time of the backup, by the clock of the replica that wrote it.
     pub taken_at: Option<Timestamp>,
     /// Replicated time of the last change in it.
@@ -66,6 +71,7 @@ impl Contents {
         let replicas = info.replicas.into_iter();
         Self {
             cluster_id: info.cluster_id,
+            ancestors: info.ancestors,
             taken_at: info.taken_at_ms.map(Timestamp::from_unix_ms),
             changed_at: Timestamp::from_unix_ms(info.now_ms),
             index: info.index,

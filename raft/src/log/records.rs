@@ -40,7 +40,7 @@ const JOIN_TOKEN_REMEMBERED_MS: i64 = 30 * 24 * 3600 * 1000;
 /// Key of the cluster's identity.
 pub(crate) const CLUSTER_KEY: &[u8] = b"cluster";
 const LEVEL_KEY: &[u8] = b"level";
-const ORIGIN_KEY: &[u8] = b"origin";
+pub(crate) const ORIGIN_KEY: &[u8] = b"origin";
 const TOKEN_PREFIX: &[u8] = b"join-token/";
 const REMOVED_PREFIX: &[u8] = b"removed/";
 const NON_VOTING_PREFIX: &[u8] = b"non-voting/";

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use hydrascale_raft::{
-    BackupError, RecoverError, ReplicaConfig, RowWrite, StateMachine, StateVersion, read_backup,
-    read_stopped,
+    Ancestor, BackupError, RecoverError, ReplicaConfig, RowWrite, StateMachine, StateVersion,
+    read_backup, read_stopped,
 };
 use hydrascale_state::{RestoreReport, Undelete};
 use hydrascale_tailnets::{DecodedRow, Loader, Tailnets};
@@ -20,6 +20,8 @@ pub struct SavedState {
     pub version: StateVersion,
     /// The tailnets.
     pub tailnets: Arc<Tailnets>,
+    /// Empty for a data directory.
+    ancestors: Vec<Ancestor>,
 }
 
 impl SavedState {
@@ -32,7 +34,7 @@ impl SavedState {
         let info = read_backup(input, |row| Ok(loader.push(DecodedRow::of(row))?))?;
         let version =
             StateVersion { cluster_id: info.cluster_id, index: info.index, now_ms: info.now_ms };
-        Ok(Self { version, tailnets: Arc::new(loader.finish()) })
+        Ok(Self { version, tailnets: Arc::new(loader.finish()), ancestors: info.ancestors })
     }
 
     /// Reads the data directory of a stopped replica.
@@ -43,7 +45,17 @@ impl SavedState {
         let filled = Arc::new(Machine::new());
         let machine: Arc<dyn StateMachine> = filled.clone();
         let version = read_stopped(config, path, &machine)?;
-        Ok(Self { version, tailnets: filled.tailnets() })
+        Ok(Self { version, tailnets: filled.tailnets(), ancestors: Vec::new() })
+    }
+
+    /// Returns true if this cluster took over all of `older`, with its keys, and is not a drill.
+    pub fn continues(&self, older: &Self) -> bool {
+        self.tailnets.first().noise_private_key() == older.tailnets.first().noise_private_key()
+            && self.ancestors.iter().any(|ancestor| {
+                ancestor.cluster_id == older.version.cluster_id
+                    && ancestor.state_at_ms >= older.version.now_ms
+                    && !ancestor.via_drill
+            })
     }
 
     /// Returns the time of the last change.

@@ -93,6 +93,7 @@ impl RevocationArgs {
                     search::warn_unreadable(&place.display().to_string(), &error, context);
                 }
             }
+            search.follow_successors(context);
         }
         let older_at = Timestamp::from_unix_ms(search.older.now_ms);
         let Some((name, newer)) = search.newest else {

@@ -134,7 +134,7 @@ fn secret_file(context: &Context<'_, '_>) -> anyhow::Result<Option<PathBuf>> {
     Ok(context.server_config()?.and_then(|config| Some(config.backup?.bucket?.secret_file)))
 }
 
-/// Returns the newest good backup, if the location has those of exactly one cluster.
+/// Returns the newest good backup, if the location shows which cluster was in use.
 async fn newest(location: &Location, context: &mut Context<'_, '_>) -> anyhow::Result<Backup> {
     let mut found = location.newest().await.with_context(|| format!("cannot read {location}"))?;
     for (name, error) in &found.skipped {
@@ -145,6 +145,9 @@ async fn newest(location: &Location, context: &mut Context<'_, '_>) -> anyhow::R
         let address = location.address(&backup.name);
         format!("{address} (taken {}; {})", backup.name.taken_at, summary(&backup.contents))
     };
+    for (backup, reason) in found.remove_obsolete() {
+        context.out.note(&format!("not using {}: {reason}", describe(&backup)));
+    }
     if found.backups.len() > 1 {
         let choices: Vec<String> = found.backups.values().map(describe).collect();
         bail!(

@@ -13,6 +13,7 @@ use hydrascale_cli::Output;
 use hydrascale_cluster::backup::{check, sealing_key, sealing_key_of};
 use hydrascale_cluster::{Cluster, Machine, seal_noise_key, unseal_noise_key};
 use hydrascale_config::Environment;
+use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     CreateApiKey, CreatePreAuthKey, DeleteApiKey, DeletePreAuthKey, InitTailnet,
 };
@@ -264,6 +265,50 @@ async fn a_restore_keeps_the_revocations_of_a_newer_backup_or_data_directory() {
         );
         assert_eq!(out.matches(": deleted").count(), listed, "{out}");
     }
+}
+
+#[tokio::test]
+async fn after_a_second_disaster_a_restore_follows_the_successor_and_not_a_drill() {
+    let dir = TempDir::new().unwrap();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let store = |bytes: &[u8]| {
+        let cluster = check(bytes).unwrap().cluster_id;
+        let file = path(&format!("hydrascale-a-id1-{cluster}-20270101T000000Z-run1.backup"));
+        fs::write(&file, bytes).unwrap();
+        file
+    };
+    let restore = |source: &str, name: &str, flag: Option<&str>| {
+        let target = path(name);
+        let mut words = vec!["backup", "restore", source, "--data-dir", target.as_str()];
+        words.extend(flag);
+        let (code, out, err) = call_apart(dir.path(), &words);
+        assert_eq!(code, 0, "{out}{err}");
+        out
+    };
+    let first = store(&backup(&dir).await.0);
+    restore(&first, "successor", None);
+    restore(&first, "drill", Some("--drill"));
+    store(&backup_after(&path("successor"), DeleteApiKey { key_id: 1 }.into()).await);
+    store(&backup_after(&path("drill"), DeletePreAuthKey { key_id: 1 }.into()).await);
+
+    for (source, name) in [(path(""), "from-location"), (first, "from-old-file")] {
+        let out = restore(&source, name, None);
+        assert!(out.contains("1 pre-auth keys, 0 API keys"), "{out}");
+    }
+}
+
+/// Starts a stopped single replica, makes a change, and returns a backup.
+async fn backup_after(data_dir: &str, change: Op) -> Vec<u8> {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let addr = listener.local_addr().unwrap().to_string();
+    let mut config = ReplicaConfig::new(Path::new(data_dir), "new", addr);
+    config.timing_multiplier = TIMING_MULTIPLIER;
+    let machine = Arc::new(Machine::new());
+    let replica = Replica::start(config, listener, machine.clone()).await.unwrap();
+    Cluster::new(Arc::new(replica.clone()), machine, ReplicaId(replica.id().0), 2).ok(change).await;
+    let chunks: Vec<_> = replica.backup().unwrap().map(Result::unwrap).collect().await;
+    replica.shutdown().await;
+    chunks.concat()
 }
 
 #[tokio::test]

@@ -25,10 +25,12 @@ pub(super) struct Search<'a> {
     /// The older state itself, if it is loaded. Its secrets identify related clusters.
     backup: Option<&'a SavedState>,
     raft: &'a ReplicaConfig,
-    /// Whether a restored or recovered cluster counts. Only an operator can tell it from a drill.
+    /// Whether any related cluster counts, because the operator has named it.
     pub(super) accepts_successors: bool,
     /// Best state so far, with its path or URL.
     pub(super) newest: Option<(String, SavedState)>,
+    /// Later states of other clusters with the same tailnets.
+    related: Vec<(String, SavedState)>,
 }
 
 impl<'a> Search<'a> {
@@ -37,7 +39,7 @@ impl<'a> Search<'a> {
         backup: Option<&'a SavedState>,
         raft: &'a ReplicaConfig,
     ) -> Self {
-        Self { older, backup, raft, accepts_successors: false, newest: None }
+        Self { older, backup, raft, accepts_successors: false, newest: None, related: Vec::new() }
     }
 
     /// Considers a data directory, a backup, or the backups in a directory or bucket prefix.
@@ -87,7 +89,7 @@ impl<'a> Search<'a> {
         let reading =
             progress.run_blocking("reading", move |_| SavedState::of_data_dir(&raft, &path));
         let state = reading.await??;
-        self.consider(dir.display().to_string(), state, context);
+        self.consider(dir.display().to_string(), state);
         Ok(())
     }
 
@@ -117,11 +119,11 @@ impl<'a> Search<'a> {
         let progress = context.out.progress();
         let state =
             source.read("reading", progress, |input| SavedState::of_backup(input)).await??;
-        self.consider(source.name(), state, context);
+        self.consider(source.name(), state);
         Ok(())
     }
 
-    fn consider(&mut self, name: String, state: SavedState, context: &mut Context<'_, '_>) {
+    fn consider(&mut self, name: String, state: SavedState) {
         let is_same_cluster = state.version.cluster_id == self.older.cluster_id;
         let is_related = self.backup.map_or(is_same_cluster, |backup| {
             backup.tailnets.first().is_same_tailnet(state.tailnets.first())
@@ -132,11 +134,29 @@ impl<'a> Search<'a> {
         if is_same_cluster || self.accepts_successors {
             self.newest = Some((name, state));
         } else {
-            context.out.note(&format!(
-                "warning: {name} has later changes, from the related cluster {}; unless that was a \
-                 drill, restore with `--revocations-from {name}`",
-                state.version.cluster_id
-            ));
+            self.related.push((name, state));
+        }
+    }
+
+    /// Moves on to the clusters that continue the newest state, and warns about other related ones.
+    pub(super) fn follow_successors(&mut self, context: &mut Context<'_, '_>) {
+        self.related.sort_by_key(|(_, state)| state.version.now_ms);
+        for (name, state) in std::mem::take(&mut self.related) {
+            if !self.is_newest(&state.version) {
+                continue;
+            }
+            let best = self.newest.as_ref().map(|(_, newest)| newest).or(self.backup);
+            if best.is_some_and(|known| {
+                known.version.cluster_id == state.version.cluster_id || state.continues(known)
+            }) {
+                self.newest = Some((name, state));
+            } else {
+                context.out.note(&format!(
+                    "warning: {name} has later changes, from the related cluster {}; unless that \
+                     was a drill, restore with `--revocations-from {name}`",
+                    state.version.cluster_id
+                ));
+            }
         }
     }
 
