@@ -55,6 +55,11 @@ impl Name {
         (text.chars().all(is_safe) && name.to_string() == text).then_some(name)
     }
 
+    /// Returns true for a backup that was written to a bucket.
+    pub const fn is_encrypted(&self) -> bool {
+        self.tag.is_some()
+    }
+
     /// Returns the name without its tag and extension.
     pub(crate) fn stem(&self) -> String {
         let Self { replica, cluster_id, .. } = self;

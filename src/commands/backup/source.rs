@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
-use hydrascale_backups::{Backup, Error, Location};
+use hydrascale_backups::{Backup, Error, Location, Name};
 use hydrascale_cli::{Context, Progress};
 use hydrascale_config::BucketConfig;
 use hydrascale_runtime::chain;
@@ -160,6 +160,15 @@ async fn newest(location: &Location, context: &mut Context<'_, '_>) -> anyhow::R
     let Some((_, backup)) = found.backups.pop_first() else {
         bail!("{location} has no usable scheduled backup; check the location, or name a file");
     };
+    // In a copy of a bucket, anyone with access to the bucket could have added a plain file.
+    let is_suspect =
+        !backup.name.is_encrypted() && location.list().await?.iter().any(Name::is_encrypted);
+    ensure!(
+        !is_suspect,
+        "{location} has encrypted backups, but {} is not encrypted and cannot be authenticated; \
+         repeat the command with the file that you trust",
+        backup.name,
+    );
     context.out.note(&format!("using {}", describe(&backup)));
     if !found.skipped.is_empty() {
         context.out.note(&format!(

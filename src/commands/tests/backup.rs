@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
+use hydrascale_backups::RecoverySecret;
 use hydrascale_cli::Output;
 use hydrascale_cluster::backup::{check, sealing_key, sealing_key_of};
 use hydrascale_cluster::{Cluster, Machine, seal_noise_key, unseal_noise_key};
@@ -132,7 +133,11 @@ fn call_at(dir: &Path, words: &[&str], is_terminal: bool) -> (u8, String, String
         true => format!("  sealing_key_file: {KEY_FILE}\n"),
         false => String::new(),
     };
-    fs::write(&config, format!("{text}{keys}")).unwrap();
+    let bucket = match dir.join(SECRET_FILE).exists() {
+        true => format!("backup:\n  url: s3://unused/a\n  recovery_secret_file: {SECRET_FILE}\n"),
+        false => String::new(),
+    };
+    fs::write(&config, format!("{text}{keys}{bucket}")).unwrap();
     let config = config.display().to_string();
     let argv: Vec<_> = ["hydrascale", "-c", &config]
         .into_iter()
@@ -311,6 +316,18 @@ async fn backup_after(data_dir: &str, change: Op) -> Vec<u8> {
     chunks.concat()
 }
 
+#[test]
+fn a_plain_file_in_a_copy_of_a_bucket_is_not_selected() {
+    let dir = TempDir::new().unwrap();
+    let bytes: &[u8] = include_bytes!("testdata/releases/0.1.0/backup");
+    let stem = format!("hydrascale-a-id1-{}-20270101T000000Z", check(bytes).unwrap().cluster_id);
+    fs::write(dir.path().join(format!("{stem}-run2.backup")), bytes).unwrap();
+    fs::write(dir.path().join(format!("{stem}-run1-00.backup.age")), "ciphertext").unwrap();
+    fs::write(dir.path().join(SECRET_FILE), RecoverySecret::generate().as_bytes()).unwrap();
+    let (code, _, err) = call(dir.path(), &["backup", "verify", dir.path().to_str().unwrap()]);
+    assert!(code == 1 && err.contains("cannot be authenticated"), "{err}");
+}
+
 #[tokio::test]
 async fn a_sealed_backup_names_its_key_and_is_not_restored_without_it() {
     let dir = TempDir::new().unwrap();
@@ -442,6 +459,7 @@ fn names(dir: &Path) -> BTreeSet<OsString> {
     entries.map(|entry| entry.unwrap().file_name()).collect()
 }
 
+const SECRET_FILE: &str = "recovery.secret";
 const KEY_FILE: &str = "sealing.key";
 /// Timeout of operations that are much faster if they work.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
