@@ -6,13 +6,14 @@ use anyhow::bail;
 use clap::Args;
 use hydrascale_cli::{Context, Count, Value};
 use hydrascale_cluster::Machine;
-use hydrascale_cluster::backup::sealing_key_of;
+use hydrascale_cluster::backup::{SavedState, sealing_key_of};
 use hydrascale_raft::{
     Cause, ContactResult, Loss, LostMember, RecoverError, Recovered, ReplicaConfig, StateMachine,
     StateVersion, UnfinishedEntry,
 };
 use hydrascale_server::raft_config;
 use hydrascale_types::Timestamp;
+use tokio::task::spawn_blocking;
 
 use super::super::args::DrillArgs;
 use super::super::backup::revocations::{RevocationArgs, Revocations, describe};
@@ -66,15 +67,18 @@ pub(super) async fn recover(
         let examined =
             progress.run("contacting the other replicas", &Count::default(), asking).await;
         // A single replica has no quorum to lose, but it can lose its sealing key.
-        if !(args.new_keys.generate_new_keys && matches!(examined, Err(RecoverError::Alone { .. })))
-        {
+        let is_alone = matches!(examined, Err(RecoverError::Alone { .. }));
+        let kept = if is_alone && args.new_keys.generate_new_keys {
+            let own = raft.clone();
+            spawn_blocking(move || SavedState::of_data_dir(&own, &own.data_dir)).await??.version
+        } else {
             let loss = examined?;
             context.out.note(&report(&loss, args.before_index));
             check_no_member_running(&loss.others)?;
-            let kept = kept_version(loss, args.before_index);
-            let search = Box::pin(args.revocations.for_recovery(&kept, &config, &raft, context));
-            later = Some(search.await?).filter(|found| found.carry_over.is_some());
-        }
+            kept_version(loss, args.before_index)
+        };
+        let search = Box::pin(args.revocations.for_recovery(&kept, &config, &raft, context));
+        later = Some(search.await?).filter(|found| found.carry_over.is_some());
         // The cluster may have other members than this replica knows.
         args.drill.check(&config, Vec::new()).await?;
         let question = match args.before_index {

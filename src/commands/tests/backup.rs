@@ -5,13 +5,14 @@ use std::ffi::OsString;
 use std::fs;
 use std::io::Read;
 use std::path::Path;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
 use hydrascale_backups::RecoverySecret;
 use hydrascale_cli::Output;
-use hydrascale_cluster::backup::{check, sealing_key, sealing_key_of};
+use hydrascale_cluster::backup::{SavedState, check, sealing_key, sealing_key_of};
 use hydrascale_cluster::{Cluster, Machine, seal_noise_key, unseal_noise_key};
 use hydrascale_config::Environment;
 use hydrascale_proto::state::v1::command::Op;
@@ -420,6 +421,27 @@ async fn a_recovery_generates_new_keys_on_request() {
     let (code, _, err) = call_apart(dir.path(), &recover);
     assert!(code == 0 && err.contains("Restart tailscaled"), "{err}");
     assert!(has_new_noise_key(dir.path()).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_recovery_with_new_keys_keeps_the_revocations_of_a_newer_backup() {
+    let dir = TempDir::new().unwrap();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    backup_of(&dir, sealed_tailnet(&dir.path().join("lost.key")).1).await;
+    assert!(
+        Command::new("cp").arg("-a").args(["old", "new"].map(path)).status().unwrap().success()
+    );
+    let newer = backup_after(&path("old"), DeleteApiKey { key_id: 1 }.into()).await;
+    fs::write(path("newer"), newer).unwrap();
+    SealingKeys::add_to_file(&dir.path().join(KEY_FILE)).unwrap();
+
+    let from = format!("--revocations-from={}", path("newer"));
+    let recover = ["cluster", "recover", "--unsafe", "--yes", "--generate-new-keys", &from];
+    let (code, _, err) = call_apart(dir.path(), &recover);
+    assert!(code == 0 && err.contains(": deleted") && err.contains("Restart tailscaled"), "{err}");
+    let config = ReplicaConfig::new(dir.path().join("new"), "new", String::new());
+    let recovered = SavedState::of_data_dir(&config, &config.data_dir).unwrap();
+    assert_eq!(recovered.tailnets.first().api_keys().count(), 0);
 }
 
 /// Starts the new replica, checks its data and its seal, and returns true if its Noise key is not
