@@ -2,6 +2,7 @@
 //!
 //! [`hydrascale_raft`] defines the format; this module interprets the rows.
 
+mod abandoned;
 mod file;
 mod saved;
 mod tailnet;
@@ -19,6 +20,7 @@ use serde::Serialize;
 
 pub use hydrascale_state::Undelete;
 
+pub use self::abandoned::abandoned_changes;
 pub use self::file::AtomicFile;
 pub use self::saved::{CarryOver, SavedState};
 

@@ -278,7 +278,7 @@ impl StateMachine for Machine {
 }
 
 /// Returns the command in an entry of the log, and its tailnet.
-fn decode(entry: &[u8]) -> Result<(TailnetId, pb::Command), DecodeError> {
+pub(crate) fn decode(entry: &[u8]) -> Result<(TailnetId, pb::Command), DecodeError> {
     let command = pb::Command::decode(entry)?;
     if command.op.is_some() {
         return Ok((TailnetId::FIRST, command));
@@ -290,7 +290,7 @@ fn decode(entry: &[u8]) -> Result<(TailnetId, pb::Command), DecodeError> {
 }
 
 /// Returns the names of the operations in a command, without their wrappers.
-fn operation_names(command: &pb::Command) -> BTreeSet<&'static str> {
+pub(crate) fn operation_names(command: &pb::Command) -> BTreeSet<&'static str> {
     match &command.op {
         Some(Op::Batch(batch)) => batch.commands.iter().flat_map(operation_names).collect(),
         Some(Op::Audited(audited)) => {

@@ -6,7 +6,7 @@ use anyhow::bail;
 use clap::Args;
 use hydrascale_cli::{Context, Count, Value};
 use hydrascale_cluster::Machine;
-use hydrascale_cluster::backup::{SavedState, sealing_key_of};
+use hydrascale_cluster::backup::{SavedState, abandoned_changes, sealing_key_of};
 use hydrascale_raft::{
     Cause, ContactResult, Loss, LostMember, RecoverError, Recovered, ReplicaConfig, StateMachine,
     StateVersion, UnfinishedEntry,
@@ -74,6 +74,9 @@ pub(super) async fn recover(
         } else {
             let loss = examined?;
             context.out.note(&report(&loss, args.before_index));
+            if let Some(first) = args.before_index {
+                list_abandoned(raft.clone(), first, context).await?;
+            }
             check_no_member_running(&loss.others)?;
             kept_version(loss, args.before_index)
         };
@@ -94,6 +97,17 @@ pub(super) async fn recover(
         }
     }
     finish(raft, args.before_index, args.new_keys, later, context).await
+}
+
+async fn list_abandoned(
+    raft: ReplicaConfig,
+    first: u64,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
+    for line in spawn_blocking(move || abandoned_changes(&raft, first)).await?? {
+        context.out.note(&format!("  {line}"));
+    }
+    Ok(())
 }
 
 /// Returns the position up to which a recovery keeps the log.

@@ -4,12 +4,16 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::{RecoverError, copy_state, open_machine};
+use hydrascale_proto::raft::v1::proposal::Body;
+use openraft::EntryPayload;
+
+use super::{RecoverError, copy_state, open_machine, read_identity};
 use crate::backup::new_cluster::NewClusterError;
 use crate::log::engine::Read;
 use crate::log::load::{self, Position};
 use crate::log::log_store::log_behind;
 use crate::log::storage;
+use crate::log::type_config::Command;
 use crate::trust::identity::DataDir;
 use crate::{ReplicaConfig, StateMachine, UnfinishedEntry};
 
@@ -44,6 +48,37 @@ pub fn read_stopped(
     let position = read_state(config, path, &*old, machine)
         .map_err(|error| RecoverError::failed(path, error))?;
     Ok(StateVersion { cluster_id, index: position.index(), now_ms: position.now_ms })
+}
+
+/// Passes the commands that the stopped replica of `config` has not applied to `visit`, each with
+/// its log index. Blocks on the disk.
+///
+/// # Errors
+/// As for [`read_stopped`].
+pub fn read_unapplied(
+    config: &ReplicaConfig,
+    visit: impl FnMut(u64, &[u8]),
+) -> Result<(), RecoverError> {
+    let path = &config.data_dir;
+    let identity = read_identity(&DataDir::new(path))?;
+    let store = storage::open_stopped(path, &identity.cluster_id, config.levels)
+        .map_err(|error| RecoverError::opening(path, error))?;
+    visit_unapplied(&*store, visit).map_err(|error| RecoverError::failed(path, error))
+}
+
+fn visit_unapplied(
+    store: &dyn Read,
+    mut visit: impl FnMut(u64, &[u8]),
+) -> Result<(), NewClusterError> {
+    for stored in log_behind(store, Position::read(store)?.applied) {
+        let entry = stored?;
+        if let EntryPayload::Normal(Command(proposal)) = &entry.payload
+            && let Some(Body::Command(command)) = &proposal.body
+        {
+            visit(entry.log_id.index(), &command[..]);
+        }
+    }
+    Ok(())
 }
 
 fn read_state(
