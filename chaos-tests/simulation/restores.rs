@@ -2,7 +2,7 @@
 //! Neither may give a node, a user or a secret access that it had lost.
 
 use hydrascale_generator::Generator;
-use hydrascale_invariants::{Invariant, check_rows, check_state};
+use hydrascale_invariants::{check_rows, check_state};
 use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::Command;
 use hydrascale_proto::state::v1::command::Op;
@@ -62,8 +62,6 @@ impl History {
 
     fn check_valid(&self, state: &State) {
         let mut found = check_state(state);
-        // A node that cannot come back may leave the rows of its creators behind.
-        found.retain(|violation| violation.invariant != Invariant::Bounded);
         found.extend(check_rows(state, state.rows()));
         assert!(found.is_empty(), "seed {}: {found:?}", self.seed);
     }

@@ -152,7 +152,6 @@ impl Restorable for TokenKeysRow {
     }
 }
 
-/// These rows are deleted with their entities, so `remove` has nothing to do.
 impl Restorable for CreatorRow {
     const MERGES_EQUAL_ROWS: bool = true;
 
@@ -189,6 +188,14 @@ impl Restorable for CreatorRow {
             row.person_id = self.person_id.filter(|id| txn.state.user(UserId(*id)).is_some());
         }
         txn.put_creation(row);
+        true
+    }
+
+    /// The row stays while its entity exists or has descendants.
+    fn remove(self, txn: &mut Txn<'_>) -> bool {
+        if let Ok(entity) = self.entity.parse() {
+            txn.forget(entity);
+        }
         true
     }
 }

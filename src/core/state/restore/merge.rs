@@ -1,7 +1,7 @@
 //! Merge of an older and a newer state of one tailnet, row by row.
 
 use hydrascale_machine::Row;
-use hydrascale_proto::state::v1::RestoreStep;
+use hydrascale_proto::state::v1::{CreatorRow, RestoreStep};
 use hydrascale_types::{NodeId, Timestamp};
 
 use super::rules::{self, RULES};
@@ -125,6 +125,8 @@ impl<'a> Merge<'a> {
                 !attempt.is_complete
             });
         }
+        let cleanup = remove_unused_creators(txn, &steps, target);
+        steps.extend(cleanup);
         self.report.conflicts.extend(open.into_iter().filter_map(|candidate| candidate.title));
         RestorePlan { report: self.report, steps }
     }
@@ -176,4 +178,24 @@ impl<'a> Merge<'a> {
                 })
             })
     }
+}
+
+/// Removes the creators that `steps` restored for nodes that could not return. The result has a step
+/// for each restored creator, because a node can also fail to return when the plan is applied.
+fn remove_unused_creators(
+    txn: &mut Txn<'_>,
+    steps: &[RestoreStep],
+    target: Target,
+) -> Vec<RestoreStep> {
+    let removals: Vec<RestoreStep> = steps
+        .iter()
+        .filter(|step| !step.is_removal && step.key.first() == Some(&CreatorRow::TAG))
+        .map(|step| RestoreStep { is_removal: true, ..step.clone() })
+        .collect();
+    for step in &removals {
+        if let Some(handler) = rules::handler_of(step, target) {
+            (handler.apply)(txn, step);
+        }
+    }
+    removals
 }

@@ -182,3 +182,18 @@ fn ticks_finish_a_restore_that_exceeds_the_budget_of_its_commit() {
     assert_eq!(node_ids(&restarted), [1, 2, 3]);
     assert!(restarted.restore_in_progress().is_none());
 }
+
+#[test]
+fn a_node_that_cannot_return_leaves_no_creators_behind() {
+    let mut net = tailnet();
+    let backup = net.state.clone();
+    for id in 1..=3 {
+        net.ok(op::delete_node(id));
+    }
+    net.ok(v1::DeletePreAuthKey { key_id: 1 });
+    let plan = plan(&net, &backup, "nodes");
+    let commit = stage(&mut net, &plan);
+    net.ok(v1::DestroyUser { user_id: 1 });
+    net.ok(commit);
+    assert_eq!(Vec::from_iter(net.state.creations().map(|row| row.entity.as_str())), ["api-key:1"]);
+}
