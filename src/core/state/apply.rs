@@ -31,7 +31,7 @@ use hydrascale_types::{NodeKey, Timestamp};
 
 use self::txn::Txn;
 use self::work::Work;
-use super::{Change, State};
+use super::{Change, RunningTime, State};
 use crate::reason;
 
 /// Result of applying a command.
@@ -65,11 +65,12 @@ impl State {
     /// # Errors
     /// Fails if the operation is unknown. The state is then unchanged, and the replica must stop.
     pub fn apply(&mut self, ctx: &ApplyContext, command: &Command) -> Result<Applied, ApplyError> {
-        self.apply_beside(ctx, command, &|_| false)
+        self.apply_beside(ctx, command, &|_| false, self.running_time())
     }
 
     /// Like [`Self::apply`], in a cluster whose other tailnets have the nodes with the keys for which
-    /// `is_foreign` is true. That is all that a command learns about them.
+    /// `is_foreign` is true. That is all that a command learns about them. `running_time` is the
+    /// cluster's.
     ///
     /// # Errors
     /// As [`Self::apply`].
@@ -78,12 +79,14 @@ impl State {
         ctx: &ApplyContext,
         command: &Command,
         is_foreign: &dyn Fn(&NodeKey) -> bool,
+        running_time: RunningTime,
     ) -> Result<Applied, ApplyError> {
         if !is_known(command) {
             return Err(ApplyError::UnknownOperation { index: ctx.index });
         }
         let mut txn = Txn::new(self.clone(), ctx);
         txn.is_foreign = is_foreign;
+        txn.running_time = running_time;
         txn.process_deadlines();
         txn.elect_primaries(self);
         txn.queue_events(self, "");

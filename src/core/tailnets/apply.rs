@@ -96,7 +96,7 @@ impl Tailnets {
         };
         let is_foreign =
             |key: &NodeKey| self.holders(&Locator::Node(*key)).any(|tailnet| tailnet.id() != id);
-        let own = state.apply_beside(ctx, command, &is_foreign)?;
+        let own = state.apply_beside(ctx, command, &is_foreign, self.first.running_time())?;
         self.set(id, Some(state));
         applied.outcome = own.outcome;
         applied.add(id, own.writes, own.change);
@@ -110,7 +110,9 @@ impl Tailnets {
     ) -> Result<Applied, ApplyError> {
         let before = (!self.is_single()).then(|| Arc::clone(&self.first));
         let is_foreign = |key: &NodeKey| self.index.holders(&Locator::Node(*key)).next().is_some();
-        let own = Arc::make_mut(&mut self.first).apply_beside(ctx, command, &is_foreign)?;
+        let running_time = self.first.running_time();
+        let own =
+            Arc::make_mut(&mut self.first).apply_beside(ctx, command, &is_foreign, running_time)?;
         let mut followers = own.change.tailnets.clone();
         let mut applied = Applied {
             outcome: own.outcome,

@@ -18,8 +18,8 @@ use crate::rights::Rights;
 use crate::rights::caller::Caller;
 use crate::tables::Record;
 use crate::{
-    Approval, Change, Entity, MapStream, Node, NodeChange, Replica, Settings, SshApproval,
-    SshCheck, SshLogin, State, Tailnet, User, reason,
+    Approval, Change, Entity, MapStream, Node, NodeChange, Replica, RunningTime, Settings,
+    SshApproval, SshCheck, SshLogin, State, Tailnet, User, reason,
 };
 
 /// Log position of a command, the replicated time at which it takes effect, and the feature level
@@ -54,6 +54,8 @@ pub(crate) struct Txn<'a> {
     pub(crate) is_foreign: &'a dyn Fn(&NodeKey) -> bool,
     /// True if the operation in progress has given such a key to a node.
     pub(crate) has_foreign_key: bool,
+    /// Running time of the cluster before the command.
+    pub(crate) running_time: RunningTime,
 }
 
 /// State to restore if an operation is refused.
@@ -78,6 +80,7 @@ impl<'a> Txn<'a> {
             caller: None,
             is_foreign: &|_| false,
             has_foreign_key: false,
+            running_time: RunningTime::default(),
         }
     }
 

@@ -62,14 +62,18 @@ impl User {
     /// Returns the user as it is when all deadlines of its requests up to a time have passed.
     pub(crate) fn at(&self, now: Timestamp) -> Self {
         let mut user = self.clone();
-        for request in &mut user.access {
+        user.end_expired_access(now);
+        user.access.retain(|request| request.until_ms > now.unix_ms());
+        user
+    }
+
+    fn end_expired_access(&mut self, now: Timestamp) {
+        for request in &mut self.access {
             let until = Timestamp::from_unix_ms(request.until_ms);
             if is_open(request) && until <= now {
                 close(request, AccessState::Ended, until);
             }
         }
-        user.access.retain(|request| request.until_ms > now.unix_ms());
-        user
     }
 }
 

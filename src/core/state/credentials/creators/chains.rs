@@ -15,7 +15,7 @@ use crate::{Entity, State, reason};
 
 /// Maximum number of deleted links of a chain: enough for hourly rotation during [`RETENTION`].
 const LINKS_MAX: usize = 750;
-/// Minimum time for which a link stays after it has created its successor.
+/// Minimum running time for which a link stays after it has created its successor.
 const RETENTION: Duration = Duration::from_hours(30 * 24);
 /// Number of rows at the start of a chain that always stay.
 const FIRST_ROWS_KEPT: usize = 16;
@@ -47,8 +47,9 @@ impl Txn<'_> {
         if successors.len() < LINKS_MAX {
             return Ok(());
         }
-        let cutoff_ms = self.now().saturating_sub(RETENTION).unix_ms();
-        let old = successors.iter().rev().filter(|row| row.created_at_ms < cutoff_ms);
+        // Rows from 0.1.0 have the time zero, and always count as old.
+        let cutoff_ms = self.running_time.cutoff(RETENTION).map_or(0, |at| at.unix_ms());
+        let old = successors.iter().rev().filter(|row| row.created_at_ms <= cutoff_ms);
         // A sign-in link adds two rows: its own and its session's.
         let oldest = Vec::from_iter(old.take(2).map(|row| CreatorRow::clone(row)));
         if oldest.is_empty() {
@@ -85,9 +86,9 @@ fn successors_of_deleted<'a>(state: &'a State, newest: &Entity) -> Vec<&'a Creat
 mod tests {
     use std::ops::Range;
 
-    use hydrascale_proto::state::v1::{Command, DeleteApiKey, RevokeStolen};
+    use hydrascale_proto::state::v1::{Command, DeleteApiKey, RecordRunningTime, RevokeStolen};
 
-    use crate::testing::{Tailnet, op, refusal};
+    use crate::testing::{Tailnet, is_refused, op, refusal};
 
     #[test]
     fn keys_that_create_their_successors_do_not_leave_rows_without_end() {
@@ -96,7 +97,11 @@ mod tests {
         let (_, message) = refusal(&net.apply(op::with_key(768, op::api_key(769, None, &["all"]))));
         assert!(message.contains("api-key:768 descends from 750 recently deleted"), "{message}");
 
+        let from_ms = net.now.unix_ms();
         net.pass(31 * 86_400_000);
+        let after_jump = net.apply(op::with_key(768, op::api_key(769, None, &["all"])));
+        assert!(is_refused(&after_jump), "a clock jump makes no link old");
+        net.ok(RecordRunningTime { from_ms, elapsed_ms: 31 * 86_400_000 });
         rotate(&mut net, 768..788);
         assert_eq!(net.state.creations().count(), 768);
         net.ok(RevokeStolen { credential: "api-key:1".to_owned(), with_nodes: false });

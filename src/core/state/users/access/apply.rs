@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{
     AccessRequest, AccessState, DecideAccess, GrantAccess, MatchedSelectors, Refusal, RefusalCode,
     RequestAccess, RequestableGroup,
@@ -18,6 +19,8 @@ use crate::{User, names, reason, storable_text};
 /// Maximum number of requests of a user. Ended ones count for a day, so this also limits how often a
 /// user can notify the approvers.
 const REQUESTS_MAX: usize = 32;
+/// Delay of a deadline that only a clock jump or downtime explains.
+const GAP_MIN: Duration = Duration::from_hours(2);
 
 impl Txn<'_> {
     pub(crate) fn request_access(&mut self, op: &RequestAccess) -> OpResult {
@@ -184,7 +187,7 @@ impl Txn<'_> {
 
     /// Ends and deletes the requests of a user whose time has passed.
     pub(crate) fn expire_access(&mut self, id: UserId) {
-        let Ok(user) = self.existing_user(id) else {
+        let Ok(mut user) = self.existing_user(id) else {
             return;
         };
         let now = self.now();
@@ -192,6 +195,14 @@ impl Txn<'_> {
         for request in open.filter(|request| request.until_ms <= now.unix_ms()) {
             let note = format!("request {} for {}", request.id, request.group);
             self.record_about(&user, "time limit", "access.expire", &note);
+        }
+        if self.ctx.level >= LEVEL_0_2 {
+            // A gap in time ends access, but the requests stay listed for another day.
+            user.end_expired_access(now);
+            let overdue_ms = now.saturating_sub(GAP_MIN).unix_ms();
+            for request in user.access.iter_mut().filter(|request| request.until_ms < overdue_ms) {
+                request.until_ms = now.saturating_add(REQUEST_LIFE).unix_ms();
+            }
         }
         self.put_user_row(user.at(now));
     }

@@ -146,3 +146,14 @@ fn setting_the_time_back_does_not_prolong_access() {
     let end = Timestamp::from_unix_ms(time_ms + 60_000);
     assert_eq!(net.state.next_access_change(), Some(end));
 }
+
+#[test]
+fn a_clock_jump_ends_access_but_does_not_erase_the_request() {
+    let mut net = start();
+    net.ok(op::grant_access(ALICE, PROD, 60_000));
+    net.tick_after(730 * 24 * HOUR_MS);
+    assert!(!has_access(&net));
+    assert_eq!(net.state.access_requests().count(), 1);
+    net.tick_after(24 * HOUR_MS);
+    assert_eq!(net.state.access_requests().count(), 0);
+}
