@@ -3,7 +3,7 @@
 use hydrascale_net::cpu_share::CPU_PAUSES;
 use hydrascale_net::metrics::{CounterBy, family_with};
 use hydrascale_net::resolver::DELAYED_LOOKUPS;
-use hydrascale_state::{is_storage_full, is_tailnet_names_full};
+use hydrascale_state::{is_restore_too_large, is_storage_full, is_tailnet_names_full};
 use prometheus_client::encoding::EncodeLabelValue;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -47,6 +47,8 @@ pub enum Limit {
     PathMessages,
     /// `RESERVED_NAMES_MAX` of deleted tailnets
     ReservedNames,
+    /// `BACKUP_BYTES_MAX` or `STAGED_BYTES_MAX` of the restore of a tailnet
+    RestoreBytes,
     /// `READS_MAX` or `FIRST_READS_MAX`; the read is only delayed
     Reads,
     /// `LOOKUPS_MAX` of an HTTP client; the lookup is only delayed
@@ -91,6 +93,8 @@ impl ClusterMetrics {
             self.limit_hit(Limit::StoredBytes);
         } else if is_tailnet_names_full(refusal) {
             self.limit_hit(Limit::ReservedNames);
+        } else if is_restore_too_large(refusal) {
+            self.limit_hit(Limit::RestoreBytes);
         }
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use hydrascale_api_types::Permission::Operate;
 use hydrascale_api_types::migration::document::Document;
 use hydrascale_api_types::migration::report::Report;
-use hydrascale_cluster::{BackupBytes, Cluster, MemberChange};
+use hydrascale_cluster::{BackupBytes, Cluster, Limit, MemberChange};
 use hydrascale_migration::ImportError;
 use hydrascale_proto::state::v1::{self as pb, CreateOauthClient, RecordJoinToken};
 use hydrascale_raft::{KeyId, SealingKeys};
@@ -135,6 +135,11 @@ impl Operations<'_> {
         let restoring =
             self.cluster.restore_tailnet(backup, plan, rand::random(), &self.call.event);
         Ok(Box::pin(restoring).await?)
+    }
+
+    /// Counts an upload of a backup that was too large or incomplete.
+    pub(crate) fn count_refused_upload(&self) {
+        self.cluster.metrics().limit_hit(Limit::RestoreBytes);
     }
 
     /// Merges a document into the tailnet; with `dry_run` it only returns the report.

@@ -88,7 +88,7 @@ pub use self::policies::PolicyVersion;
 pub use self::policies::apply::POLICY_BYTES_MAX;
 pub use self::reason::{AUTH_KEY_STOPPED, TAILNET_CLOSED, USER_SUSPENDED};
 pub use self::restore::undelete::{InvalidUndelete, Undelete};
-pub use self::restore::{RestorePlan, RestoreReport};
+pub use self::restore::{RestorePlan, RestoreReport, is_restore_too_large};
 pub use self::rights::authority::{Authority, is_owner_scope};
 pub use self::routes::learned::{LEARNED_DOMAINS_MAX, LearnedRoutes};
 pub use self::routes::overlap::{ROUTE_GAPS_MAX, RouteConflict, VIA_RANGE};

@@ -157,6 +157,11 @@ impl State {
     }
 }
 
+/// Returns true if a command was refused because a restore has staged too many bytes.
+pub fn is_restore_too_large(refusal: &Refusal) -> bool {
+    refusal.reason == "restore_too_large"
+}
+
 /// Returns a context for work outside the log. The lowest feature level has no work budget.
 const fn without_budget(now: Timestamp) -> ApplyContext {
     ApplyContext { index: 0, now, level: FEATURE_LEVELS.min }

@@ -33,7 +33,11 @@ pub(super) async fn post(
     let dry_run = params.flag("dryRun")?;
     let expected = "a list of nodes, users, node:ID and user:ID";
     let undelete: Undelete = params.parsed("undelete", expected)?.unwrap_or_default();
-    let bytes = body.slow_bytes().await?;
+    let upload = body.slow_bytes().await;
+    if upload.is_err() {
+        call.operations()?.count_refused_upload();
+    }
+    let bytes = upload?;
     let planner = call.clone();
     let prepared = run_blocking(move || prepare(&planner, &bytes, &name, &undelete)).await??;
     if !dry_run {
