@@ -70,8 +70,21 @@ fn prepare(call: &Call, bytes: &[u8], name: &str, undelete: &Undelete) -> ApiRes
             "webhooks, refresh tokens and the key of identity tokens: the cluster has new keys";
         summary.conflicts.push(lost.to_owned());
     }
+    let caller = call.caller();
+    let own_name = caller.key.as_ref().map_or(caller.name.as_str(), |key| key.prefix.as_str());
+    mark_own_credential(&mut summary.removed, own_name);
     let audit_target = format!("tailnet {name:.63}, as of {changed_at}");
     Ok(Prepared { backup, plan, summary, audit_target })
+}
+
+/// Adds a warning to the line about the caller's credential, given its prefix or name.
+fn mark_own_credential(removed: &mut [String], own_name: &str) {
+    if let Some(line) = removed.iter_mut().find(|line| line.ends_with(own_name)) {
+        line.push_str(
+            " (WARNING: you are using this credential; afterwards, run `hydrascale apikeys create` \
+             on a replica)",
+        );
+    }
 }
 
 /// Returns false if the cluster has replaced the Noise key that encrypts the secrets of `backup`.
@@ -87,4 +100,27 @@ fn can_decrypt(call: &Call, first: &State, backup: &State) -> ApiResult<bool> {
     let mut webhooks = backup.webhooks().iter();
     Ok(signer.is_none_or(|signer| decrypt(&key, &signer.id, &signer.encrypted_private_key).is_ok())
         && webhooks.all(|webhook| call.webhooks().decrypt(&current, Field::Url, webhook).is_ok()))
+}
+
+#[cfg(test)]
+mod tests {
+    use hydrascale_state::testing::{Tailnet, op};
+
+    use super::*;
+
+    #[test]
+    fn the_summary_warns_if_the_callers_key_is_removed() {
+        let mut net = Tailnet::new();
+        let backup = net.state.clone();
+        net.ok(op::api_key(1, None, &[]));
+        net.ok(op::api_key(2, None, &[]));
+        let plan =
+            net.state.plan_restore(&backup, net.now, &Undelete::default(), net.now, &|_| false);
+        let mut removed = plan.unwrap().report.removed;
+        mark_own_credential(&mut removed, &net.state.api_key(2).unwrap().prefix);
+        assert_eq!(
+            Vec::from_iter(removed.iter().map(|line| line.contains("WARNING"))),
+            [false, true]
+        );
+    }
 }
