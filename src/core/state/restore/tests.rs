@@ -197,3 +197,19 @@ fn a_node_that_cannot_return_leaves_no_creators_behind() {
     net.ok(commit);
     assert_eq!(Vec::from_iter(net.state.creations().map(|row| row.entity.as_str())), ["api-key:1"]);
 }
+
+#[test]
+fn a_backup_with_a_former_noise_key_restores_nodes_but_not_that_key_or_its_secrets() {
+    let mut net = tailnet();
+    net.add_webhook("categoryTailnetManagement");
+    let backup = net.state.clone();
+    let writes = net.state.replace_noise_key(&vec![9_u8; 84].into(), net.now);
+    net.write(&writes);
+    net.ok(op::delete_node(1));
+    let plan = plan(&net, &backup, "nodes");
+    let commit = stage(&mut net, &plan);
+    net.ok(commit);
+    assert_eq!(node_ids(&net.state), [1, 2, 3]);
+    assert_eq!(net.state.noise_private_key(), Some(&[9; 84][..]));
+    assert_eq!(net.state.webhooks().iter().count(), 0);
+}
