@@ -94,17 +94,26 @@ impl Location {
         Ok(names)
     }
 
-    /// Finds the newest good backup of each cluster. Dates do not decide, since clocks can be wrong.
+    /// Finds the newest good backup of each cluster. If the running times and the dates of two
+    /// backups disagree, both are read, and the log index decides.
     ///
     /// # Errors
     /// A backup cannot be read for another reason than [damage](Error::is_damage).
     pub async fn newest(&self) -> Result<Newest, Error> {
         let mut newest = Newest::default();
-        let mut names: Vec<Name> = self.listing().await?.into_keys().collect();
-        while let Some(name) = names.pop() {
+        // The good backup with the highest running time in each series.
+        let mut heads: Vec<Name> = Vec::new();
+        for name in self.listing().await?.into_keys().rev() {
+            let head_date =
+                heads.iter().find(|head| head.is_same_series(&name)).map(|head| head.taken_at);
+            if head_date.is_some_and(|date| name.taken_at <= date) {
+                continue;
+            }
             match self.read(&name.to_string()).await {
                 Ok(backup) => {
-                    names.retain(|older| !older.is_same_series(&name));
+                    if head_date.is_none() {
+                        heads.push(name.clone());
+                    }
                     let known = newest.backups.get(&name.cluster_id);
                     if known.is_none_or(|other| other.contents.index < backup.contents.index) {
                         newest.backups.insert(name.cluster_id, backup);

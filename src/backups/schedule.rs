@@ -30,6 +30,8 @@ pub(crate) struct Schedule {
     newest: Option<Seen>,
     /// Uptime at the previous observation.
     observed_at: Option<Duration>,
+    /// Exceeds the running time of all backups that have disappeared, since they may return.
+    running_min: Duration,
 }
 
 /// The newest good backup.
@@ -55,6 +57,9 @@ impl Schedule {
             return;
         }
         let has_lost_newer = found < known;
+        if has_lost_newer {
+            self.running_min = self.next_running_time(moment);
+        }
         // A new backup is younger than the previous observation, whatever its date says.
         let age_max = previous
             .filter(|_| !has_lost_newer)
@@ -98,7 +103,7 @@ impl Schedule {
             let elapsed = moment.uptime.saturating_sub(seen.at).max(Duration::from_secs(1));
             Some(seen.name.running?.saturating_add(elapsed))
         });
-        continued.unwrap_or_default().max(moment.running)
+        continued.unwrap_or_default().max(moment.running).max(self.running_min)
     }
 }
 
@@ -182,6 +187,14 @@ mod tests {
             let due = (0..400).find(|second| schedule.is_due(DAY, &at(1000 + second, 0)));
             assert_eq!(due, Some(wait));
         }
+    }
+
+    #[test]
+    fn an_emptied_bucket_does_not_set_the_running_time_back() {
+        let mut schedule = Schedule::default();
+        schedule.observe(Some((name_at(300), check(BACKUP).unwrap())), &at(0, 0));
+        schedule.observe(None, &at(60, 0));
+        assert_eq!(schedule.next_running_time(&at(60, 0)).as_secs(), 360);
     }
 
     #[test]

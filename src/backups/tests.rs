@@ -112,6 +112,19 @@ async fn incomplete_backups_of_this_replica_leave_no_files() {
     assert_eq!(Vec::from_iter(files), [foreign]);
 }
 
+#[tokio::test]
+async fn an_unreadable_backup_with_a_later_date_is_not_skipped_silently() {
+    let dir = TempDir::new().unwrap();
+    let (catalog, _) = in_bucket(&dir);
+    let later = Name { taken_at: name_at(322).taken_at, ..name_at(300) };
+    let (unreadable, _) = catalog.add(later, BACKUP.to_vec()).await.unwrap();
+    fs::write(dir.path().join("secret"), RecoverySecret::generate().as_bytes()).unwrap();
+    let readable = add(&catalog, 310).await;
+    let newest = catalog.location.newest().await.unwrap();
+    assert_eq!(newest.backups[CLUSTER].name, readable);
+    assert_eq!(newest.skipped[0].0, unreadable);
+}
+
 pub(crate) fn owner() -> Owner {
     Owner::new("r1", ReplicaId(1), CLUSTER.to_owned())
 }

@@ -303,6 +303,28 @@ async fn after_a_second_disaster_a_restore_follows_the_successor_and_not_a_drill
     }
 }
 
+#[tokio::test]
+async fn an_old_backup_with_a_higher_running_time_does_not_win_over_a_newer_one() {
+    let dir = TempDir::new().unwrap();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let (replica, machine) = start(&dir.path().join("old"), init()).await;
+    let cluster = Cluster::new(Arc::new(replica.clone()), machine, ReplicaId(replica.id().0), 1);
+    for (time, change) in [
+        ("000500Z-run300", Op::from(DeletePreAuthKey { key_id: 1 })),
+        ("000600Z-run180", Op::from(DeleteApiKey { key_id: 1 })),
+    ] {
+        cluster.ok(change).await;
+        let chunks: Vec<_> = replica.backup().unwrap().map(Result::unwrap).collect().await;
+        let bytes: Vec<u8> = chunks.concat();
+        let id = check(bytes.as_slice()).unwrap().cluster_id;
+        fs::write(path(&format!("hydrascale-a-id1-{id}-20270101T{time}.backup")), bytes).unwrap();
+    }
+    drop(cluster);
+    replica.shutdown().await;
+    let (code, out, err) = call_apart(dir.path(), &["backup", "verify", &path("")]);
+    assert!(code == 0 && out.contains("run180.backup: valid backup"), "{out}{err}");
+}
+
 /// Starts a stopped single replica, makes a change, and returns a backup.
 async fn backup_after(data_dir: &str, change: Op) -> Vec<u8> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
