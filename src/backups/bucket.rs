@@ -12,7 +12,7 @@ use object_store::{ClientConfigKey, ObjectStore, ObjectStoreExt, RetryConfig};
 use tokio::time::timeout;
 use url::Url;
 
-use crate::location::Listing;
+use crate::location::{Entry, Listing};
 use crate::{Error, Name, RecoverySecret};
 
 /// Time limit of a listing. Every attempt starts with one, so a hanging bucket is reported soon.
@@ -55,8 +55,8 @@ impl Bucket {
         let response = timeout(LIST_TIMEOUT, request).await.map_err(|_| Error::Timeout)??;
         let backups = response.objects.into_iter().filter_map(|object| {
             let name = Name::parse(object.location.filename()?)?;
-            let version = format!("{} {:?}", object.size, object.e_tag);
-            name.tag.is_some().then_some((name, version))
+            let entry = Entry { size: object.size, version: object.e_tag.unwrap_or_default() };
+            name.tag.is_some().then_some((name, entry))
         });
         Ok(backups.collect())
     }

@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use hydrascale_cluster::Alarm;
 use hydrascale_cluster::backup::Contents;
 use hydrascale_raft::BackupError;
 use hydrascale_runtime::chain;
+use hydrascale_types::FindingCode;
 use tokio::time::Instant;
 
 use crate::generations::expired;
@@ -17,8 +19,13 @@ use crate::{Error, Location, Name};
 const PAUSE_MIN: Duration = Duration::from_secs(60);
 const PAUSE_MAX: Duration = Duration::from_hours(6);
 const PAUSE_RATIO: u32 = 10_000;
-/// Time for which a damaged backup is reported.
+/// Time for which a damaged or deleted backup is reported.
 const DAMAGE_REPORTED: Duration = Duration::from_hours(24);
+const MISMATCH_REMEDY: &str = "if backup.recovery_secret_file was changed by mistake, put the \
+    previous secret back; otherwise save the current one outside the cluster. Then move the \
+    backups that `backup list` shows as damaged out of the prefix";
+const DELETION_REMEDY: &str = "check who can delete from the bucket, and its lifecycle rules; \
+    `backup list` shows the remaining backups";
 
 pub(crate) struct Catalog {
     pub(crate) location: Location,
@@ -27,6 +34,9 @@ pub(crate) struct Catalog {
     listing: Listing,
     good: BTreeMap<Name, Verified>,
     damaged: BTreeMap<Name, Damage>,
+    /// Objects whose name and size the current recovery secret does not authenticate.
+    mismatched: BTreeSet<Name>,
+    deletion: Option<Damage>,
 }
 
 struct Verified {
@@ -38,6 +48,12 @@ struct Verified {
 struct Damage {
     problem: String,
     found_at: Instant,
+}
+
+impl Damage {
+    fn is_recent(&self) -> bool {
+        self.found_at.elapsed() < DAMAGE_REPORTED
+    }
 }
 
 impl Catalog {
@@ -53,6 +69,8 @@ impl Catalog {
             listing: Listing::new(),
             good: BTreeMap::new(),
             damaged: BTreeMap::new(),
+            mismatched: BTreeSet::new(),
+            deletion: None,
         }
     }
 
@@ -91,11 +109,31 @@ impl Catalog {
         Ok(())
     }
 
+    /// Returns the alarm for the most serious problem of the stored backups.
+    pub(crate) fn alarm(&self) -> Option<Alarm> {
+        let alarm = |problem: &str| Alarm::new(FindingCode::BackupDamaged, problem);
+        if let Some(name) = self.mismatched.last() {
+            let problem = format!(
+                "the recovery secret does not match {} of the backups, such as {}: the secret has \
+                 changed or differs between replicas, or the backups are damaged or forged",
+                self.mismatched.len(),
+                self.location.address(name),
+            );
+            return Some(alarm(&problem).with_remedy(MISMATCH_REMEDY));
+        }
+        match &self.deletion {
+            Some(deletion) if deletion.is_recent() => {
+                Some(alarm(&deletion.problem).with_remedy(DELETION_REMEDY))
+            }
+            _ => self.damage().map(alarm),
+        }
+    }
+
     /// Describes the newest damaged backup that was found recently and still exists.
     pub(crate) fn damage(&self) -> Option<&str> {
         self.damaged
             .values()
-            .rfind(|damage| damage.found_at.elapsed() < DAMAGE_REPORTED)
+            .rfind(|damage| damage.is_recent())
             .map(|damage| damage.problem.as_str())
     }
 
@@ -103,10 +141,37 @@ impl Catalog {
     async fn refresh(&mut self) -> Result<Vec<Name>, Error> {
         let mut listing = self.location.listing().await?;
         listing.retain(|name, _| self.location.belongs_to(&self.owner, name));
+        self.check_secret(&listing).await;
+        self.check_deletion(&listing);
         self.good.retain(|name, _| listing.get(name) == self.listing.get(name));
         self.damaged.retain(|name, _| listing.get(name) == self.listing.get(name));
         self.listing = listing;
         Ok(self.listing.keys().rev().cloned().collect())
+    }
+
+    /// Checks all objects against the current secret, which needs no download.
+    async fn check_secret(&mut self, listing: &Listing) {
+        // A directory has no secret, and the preflight check reports an unreadable one.
+        let Ok(secret) = self.location.secret().await else { return };
+        self.mismatched = listing
+            .iter()
+            .filter(|(name, entry)| secret.check_size(name, entry.size).is_err())
+            .map(|(name, _)| name.clone())
+            .collect();
+        self.good.retain(|name, _| !self.mismatched.contains(name));
+    }
+
+    /// Records that a bucket has lost its newest backup. Pruning always leaves a newer one.
+    fn check_deletion(&mut self, listing: &Listing) {
+        if let Some((newest, _)) = self.good.last_key_value()
+            && newest.is_encrypted()
+            && listing.keys().all(|name| name < newest)
+        {
+            let address = self.location.address(newest);
+            let problem = format!("{address} was deleted while it was the newest backup");
+            tracing::error!(address, "newest backup was deleted");
+            self.deletion = Some(Damage { problem, found_at: Instant::now() });
+        }
     }
 
     /// Returns the summary of a backup if it is good. Reads it unless it was verified recently.
@@ -115,7 +180,7 @@ impl Catalog {
         name: &Name,
         pause_min: Duration,
     ) -> Result<Option<Contents>, Error> {
-        if self.damaged.contains_key(name) {
+        if self.damaged.contains_key(name) || self.mismatched.contains(name) {
             return Ok(None);
         }
         if let Some(verified) = self.good.get(name)

@@ -7,7 +7,7 @@ use std::path::Path;
 use hydrascale_cluster::backup::AtomicFile;
 use rustix::fs::{Advice, fadvise};
 
-use crate::location::Listing;
+use crate::location::{Entry, Listing};
 use crate::name::Owner;
 use crate::{Error, Name};
 
@@ -21,8 +21,9 @@ pub(crate) fn list(directory: &Path) -> io::Result<Listing> {
     for entry in entries {
         let file = entry?;
         if let Some(name) = file.file_name().to_str().and_then(Name::parse) {
-            let version = file.metadata().map(|about| (about.len(), about.modified().ok()));
-            listing.insert(name, format!("{version:?}"));
+            let (size, modified) =
+                file.metadata().map_or((0, None), |about| (about.len(), about.modified().ok()));
+            listing.insert(name, Entry { size, version: format!("{modified:?}") });
         }
     }
     Ok(listing)

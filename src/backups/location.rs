@@ -15,8 +15,16 @@ use crate::bucket::Bucket;
 use crate::name::Owner;
 use crate::{Error, Name, RecoverySecret, directory};
 
-/// Backups in a location, each with a text that changes when it is overwritten.
-pub(crate) type Listing = BTreeMap<Name, String>;
+/// Backups in a location.
+pub(crate) type Listing = BTreeMap<Name, Entry>;
+
+/// What a listing tells about one backup.
+#[derive(PartialEq, Eq)]
+pub(crate) struct Entry {
+    pub(crate) size: u64,
+    /// Text that changes when the backup is overwritten.
+    pub(crate) version: String,
+}
 
 /// Directory or bucket prefix with scheduled backups.
 #[derive(Clone)]
@@ -194,7 +202,7 @@ impl Location {
         }
     }
 
-    async fn secret(&self) -> Result<RecoverySecret, Error> {
+    pub(crate) async fn secret(&self) -> Result<RecoverySecret, Error> {
         let path = self.secret_file.clone().ok_or(Error::NoSecret)?;
         spawn_blocking(move || RecoverySecret::load(&path)).await?
     }

@@ -125,6 +125,43 @@ async fn an_unreadable_backup_with_a_later_date_is_not_skipped_silently() {
     assert_eq!(newest.skipped[0].0, unreadable);
 }
 
+#[tokio::test]
+async fn an_overwritten_secret_warns_until_it_is_put_back_or_the_old_backups_are_moved() {
+    let dir = TempDir::new().unwrap();
+    let (mut catalog, bucket) = in_bucket(&dir);
+    let file = dir.path().join("secret");
+    let original = fs::read(&file).unwrap();
+    let old = add(&catalog, 1).await;
+    for _ in 0..2 {
+        fs::write(&file, &original).unwrap();
+        assert_eq!(warning(&mut catalog).await, None);
+        fs::write(&file, RecoverySecret::generate().as_bytes()).unwrap();
+        assert!(warning(&mut catalog).await.unwrap().contains("put the previous secret back"));
+    }
+
+    add(&catalog, 2).await;
+    let mut restarted = Catalog::new(catalog.location, owner(), None);
+    assert!(warning(&mut restarted).await.unwrap().contains("does not match 1 of the backups"));
+    bucket.delete(&old).await.unwrap();
+    assert_eq!(warning(&mut restarted).await, None);
+}
+
+#[tokio::test]
+async fn an_emptied_bucket_warns_but_pruning_by_another_replica_does_not() {
+    let dir = TempDir::new().unwrap();
+    let (mut catalog, bucket) = in_bucket(&dir);
+    let first = add(&catalog, 1).await;
+    assert_eq!(warning(&mut catalog).await, None);
+    let second = add(&catalog, 2).await;
+    bucket.delete(&first).await.unwrap();
+    assert_eq!(warning(&mut catalog).await, None);
+
+    bucket.delete(&second).await.unwrap();
+    assert!(catalog.newest().await.unwrap().is_none());
+    add(&catalog, 3).await;
+    assert!(warning(&mut catalog).await.unwrap().contains(&format!("{second} was deleted")));
+}
+
 pub(crate) fn owner() -> Owner {
     Owner::new("r1", ReplicaId(1), CLUSTER.to_owned())
 }
@@ -154,6 +191,12 @@ fn identity(dir: &TempDir) -> age::pq::Identity {
 
 async fn add(catalog: &Catalog, second: u64) -> Name {
     catalog.add(name_at(second), BACKUP.to_vec()).await.unwrap().0
+}
+
+/// Looks at the location as the writer does, and returns the alarm as text.
+async fn warning(catalog: &mut Catalog) -> Option<String> {
+    catalog.newest().await.unwrap();
+    catalog.alarm().map(|alarm| format!("{alarm:?}"))
 }
 
 async fn download(dir: &TempDir, bucket: &Bucket, name: &Name) -> Vec<u8> {

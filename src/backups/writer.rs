@@ -123,8 +123,7 @@ impl Writer<'_> {
             let outcome = self.attempt(self.update(&mut catalog, &mut schedule)).await;
             self.age.set(seconds(schedule.age(&self.moment())));
             if outcome.is_some() {
-                let alarm =
-                    catalog.damage().map(|text| Alarm::new(FindingCode::BackupDamaged, text));
+                let alarm = catalog.alarm();
                 self.cluster.set_replica_alarm(self.alarm, alarm.as_ref()).await;
                 let pause = self.options.verify_interval.unwrap_or(CHECK_INTERVAL);
                 let _ = timeout(pause.min(CHECK_INTERVAL), self.wait_until_due(&schedule)).await;
