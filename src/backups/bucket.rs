@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use url::Url;
 
 use crate::location::{Entry, Listing};
+use crate::transport::{Connector, read_at_most};
 use crate::{Error, Name, RecoverySecret};
 
 /// Time limit of a listing. Every attempt starts with one, so a hanging bucket is reported soon.
@@ -36,6 +37,7 @@ impl Bucket {
         check_variables(&builder)?;
         let store = builder
             .with_bucket_name(bucket)
+            .with_http_connector(Connector)
             // Only an explicit http:// endpoint uses this, and the objects are encrypted.
             .with_allow_http(true)
             // Some compatible services lack that operation.
@@ -68,7 +70,10 @@ impl Bucket {
             response => response?,
         };
         secret.check_size(name, response.meta.size)?;
-        Ok(response.bytes().await?)
+        // A chunked body can be longer than the announced size.
+        let size = usize::try_from(response.meta.size).unwrap_or(usize::MAX);
+        let body = read_at_most(response.into_stream(), size).await?;
+        body.map(Bytes::from).ok_or(Error::NotAuthentic)
     }
 
     /// Uploads an object in one request, so that an interruption leaves no parts behind.

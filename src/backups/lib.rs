@@ -14,6 +14,7 @@ mod schedule;
 mod secret;
 #[cfg(test)]
 mod tests;
+mod transport;
 mod writer;
 
 pub use self::error::Error;

@@ -1,0 +1,215 @@
+//! HTTP client that limits and filters a bucket's responses before object_store parses them.
+//!
+//! object_store 0.14.2 buffers responses of any size, allocates whatever `Content-Length` announces
+//! (`HttpResponseBody::bytes`), and follows any number of pages.
+
+use std::io;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use http::Method;
+use object_store::ClientOptions;
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
+    ReqwestConnector,
+};
+
+use crate::Name;
+
+/// Size limit of errors, credentials and confirmations, which take a few kilobytes.
+const MESSAGE_BYTES_MAX: usize = 64 << 10;
+/// Size limit of all pages of one listing: about 30,000 objects, of which a cluster needs 40.
+const LISTING_BYTES_MAX: usize = 16 << 20;
+/// Size that a page counts at least, which limits a listing to 256 pages.
+const PAGE_BYTES_MIN: usize = LISTING_BYTES_MAX / 256;
+
+#[derive(Debug)]
+pub(crate) struct Connector;
+
+impl HttpConnector for Connector {
+    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
+        let client = ReqwestConnector::default().connect(options)?;
+        Ok(HttpClient::new(Transport { client, listed_bytes: AtomicUsize::new(0) }))
+    }
+}
+
+#[derive(Debug)]
+struct Transport {
+    client: HttpClient,
+    /// Size of the current listing so far. Each client runs one listing at a time.
+    listed_bytes: AtomicUsize,
+}
+
+impl HttpService for Transport {
+    fn call<'this, 'future>(
+        &'this self,
+        request: HttpRequest,
+    ) -> BoxFuture<'future, Result<HttpResponse, HttpError>>
+    where
+        'this: 'future,
+        Self: 'future,
+    {
+        Box::pin(self.send(request))
+    }
+}
+
+impl Transport {
+    async fn send(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let query = request.uri().query().unwrap_or_default();
+        let is_listing = query.contains("list-type=");
+        if is_listing && !query.contains("continuation-token=") {
+            self.listed_bytes.store(0, Ordering::Relaxed);
+        }
+        let is_download =
+            request.method() == Method::GET && request.uri().path().ends_with(".backup.age");
+        let (head, body) = self.client.execute(request).await?.into_parts();
+        let checked = if is_download && head.status.is_success() {
+            // `Bucket::read` limits it to the authenticated size.
+            body
+        } else if is_listing && head.status.is_success() {
+            self.read_page(body.bytes_stream()).await?.into()
+        } else {
+            let message = read_at_most(body.bytes_stream(), MESSAGE_BYTES_MAX).await?;
+            message.ok_or_else(|| rejected("the response is too large; check the endpoint"))?.into()
+        };
+        Ok(HttpResponse::from_parts(head, checked))
+    }
+
+    async fn read_page(
+        &self,
+        chunks: BoxStream<'static, Result<Bytes, HttpError>>,
+    ) -> Result<String, HttpError> {
+        let limit = LISTING_BYTES_MAX.saturating_sub(self.listed_bytes.load(Ordering::Relaxed));
+        let page = read_at_most(chunks, limit).await?.ok_or_else(|| {
+            rejected("the listing is too large; move other objects out of the prefix")
+        })?;
+        self.listed_bytes.fetch_add(page.len().max(PAGE_BYTES_MIN), Ordering::Relaxed);
+        Ok(only_backups(&String::from_utf8_lossy(&page)))
+    }
+}
+
+/// Collects a body. Returns `None` as soon as it exceeds `limit` bytes.
+pub(crate) async fn read_at_most<E: Send + 'static>(
+    mut chunks: BoxStream<'static, Result<Bytes, E>>,
+    limit: usize,
+) -> Result<Option<Vec<u8>>, E> {
+    let mut bytes = Vec::new();
+    while let Some(chunk) = chunks.next().await.transpose()? {
+        if bytes.len().saturating_add(chunk.len()) > limit {
+            return Ok(None);
+        }
+        bytes.extend_from_slice(&chunk);
+    }
+    Ok(Some(bytes))
+}
+
+/// Returns an error that object_store does not retry.
+fn rejected(reason: &'static str) -> HttpError {
+    HttpError::new(HttpErrorKind::Decode, io::Error::other(reason))
+}
+
+/// Removes all entries but the backups from a page of a listing.
+///
+/// S3 allows control characters, `//` and `..` in keys. object_store 0.14.2 fails the whole listing
+/// on one such key or common prefix, and has no option to skip it (`TryFrom<ListResponse>` in its
+/// `client/s3.rs`).
+fn only_backups(page: &str) -> String {
+    let objects = retain_elements(page, "CommonPrefixes", |_| false);
+    retain_elements(&objects, "Contents", |object| backup_name(object).is_some())
+}
+
+fn backup_name(object: &str) -> Option<Name> {
+    let (key, _) = object.split_once("<Key>")?.1.split_once("</Key>")?;
+    Name::parse(key.rsplit('/').next()?)
+}
+
+/// Keeps only the `tag` elements whose content passes `keep`. Keys cannot imitate a tag, since XML
+/// escapes `<` in text.
+fn retain_elements(xml: &str, tag: &str, keep: fn(&str) -> bool) -> String {
+    let open = format!("<{tag}>");
+    let close = format!("</{tag}>");
+    xml.split_inclusive(close.as_str())
+        .map(|part| match part.split_once(open.as_str()) {
+            Some((before, element)) if !keep(element) => before,
+            _ => part,
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use object_store::aws::AmazonS3Builder;
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::bucket::Bucket;
+    use crate::tests::name_at;
+
+    /// Returns a bucket whose endpoint sends the same response to every request.
+    async fn answering(head: &str, body: &str) -> Bucket {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = format!("http://{}", listener.local_addr().unwrap());
+        let response = format!("HTTP/1.1 {head}\r\nConnection: close\r\n\r\n{body}");
+        tokio::spawn(async move {
+            while let Ok((mut stream, _)) = listener.accept().await {
+                let mut lines = BufReader::new(&mut stream).lines();
+                while lines.next_line().await.unwrap().is_some_and(|line| !line.is_empty()) {}
+                // The client hangs up on an oversized response.
+                let _ = stream.write_all(response.as_bytes()).await;
+            }
+        });
+        let builder = AmazonS3Builder::new()
+            .with_endpoint(endpoint)
+            .with_access_key_id("key")
+            .with_secret_access_key("secret");
+        Bucket::new("s3://backups/a", builder).unwrap()
+    }
+
+    #[tokio::test]
+    async fn an_endpoint_cannot_exhaust_the_memory() {
+        let spaces = " ".repeat(17 << 20);
+        let endless =
+            "<ListBucketResult><NextContinuationToken>a</NextContinuationToken></ListBucketResult>";
+        for (head, body, expected) in [
+            ("200 OK", spaces.as_str(), "the listing is too large"),
+            (
+                "200 OK\r\nContent-Length: 999999999999999",
+                spaces.as_str(),
+                "the listing is too large",
+            ),
+            ("200 OK", endless, "the listing is too large"),
+            ("403 Forbidden", spaces.as_str(), "the response is too large"),
+        ] {
+            let error = answering(head, body).await.list().await.err().unwrap();
+            assert!(error.to_string().contains(expected), "{head}: {error}");
+        }
+    }
+
+    #[tokio::test]
+    async fn an_object_with_a_control_character_does_not_disable_the_prefix() {
+        let name = Name { tag: Some("00".to_owned()), ..name_at(1) };
+        let keys = ["x&#xA;y", &name.to_string(), "\u{1}", "..", &format!("\t>{name}")].map(
+            |key: &str| {
+                format!(
+                    "<Contents><Key>a/{key}</Key><Size>1</Size>\
+                 <LastModified>2027-01-01T00:00:00Z</LastModified></Contents>"
+                )
+            },
+        );
+        let directory = "<CommonPrefixes><Prefix>a//</Prefix></CommonPrefixes>";
+        let page = format!("<ListBucketResult>{}{directory}</ListBucketResult>", keys.concat());
+        let listing = answering("200 OK", &page).await.list().await.unwrap();
+        assert_eq!(Vec::from_iter(listing.into_keys()), [name]);
+    }
+
+    #[tokio::test]
+    async fn a_full_bucket_reports_its_reason_and_is_not_damage() {
+        let bucket = answering("403 Forbidden", "<Error><Code>QuotaExceeded</Code></Error>").await;
+        let error = bucket.write(&name_at(1), Vec::new()).await.unwrap_err();
+        assert!(error.to_string().contains("QuotaExceeded") && !error.is_damage(), "{error}");
+    }
+}
