@@ -41,5 +41,11 @@ pub(super) async fn list(path: Option<&Path>, context: &mut Context<'_, '_>) -> 
             table.row([taken.into(), nodes.into(), status.into(), address.into()]);
         }
     }
+    if items.is_empty() {
+        context.out.note(
+            "no scheduled backups found; files from `backup create` are not listed, check them \
+             with `backup verify FILE`",
+        );
+    }
     context.out.list(&table, &items)
 }

@@ -175,6 +175,15 @@ async fn a_backup_is_counted_and_a_damaged_one_is_refused() {
     assert!(matches!(refused, Err(BackupError::Unusable { .. })), "{refused:?}");
 }
 
+#[test]
+fn an_empty_list_explains_that_manual_backups_are_not_shown() {
+    let dir = TempDir::new().unwrap();
+    fs::write(dir.path().join("1.bak"), include_bytes!("testdata/releases/0.1.0/backup")).unwrap();
+    let location = dir.path().display().to_string();
+    let (code, _, err) = call_apart(dir.path(), &["backup", "list", &location]);
+    assert!(code == 0 && err.contains("`backup verify FILE`"), "{err}");
+}
+
 #[tokio::test]
 async fn a_directory_selects_its_newest_good_backup_unless_it_has_several_clusters() {
     let dir = TempDir::new().unwrap();
