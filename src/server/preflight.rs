@@ -115,7 +115,7 @@ pub async fn preflight(config: &Config, subject: Subject) -> Preflight {
         found.notices = [next.config.notices.clone(), check_reachability(&next.config)].concat();
         required::check(&next, &mut found);
         if let Subject::Running(cluster) = &subject {
-            host::check(&next.config, &config, &cluster.status().cluster_id, &mut found);
+            host::check(&next.config, &config, cluster, &mut found);
         }
         Ok::<_, ConfigErrors>((Arc::new(next), found))
     });

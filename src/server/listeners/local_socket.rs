@@ -9,6 +9,7 @@ use std::path::Path;
 
 use axum::serve::Listener;
 use hydrascale_api::LocalUser;
+use socket2::{Domain, SockAddr, Socket, Type};
 use tokio::net::{UnixListener, UnixStream};
 
 /// Name of the socket before it is moved to its path.
@@ -46,6 +47,15 @@ pub(crate) async fn bind(path: &Path, mode: u32) -> io::Result<UnixListener> {
     let dir = path.parent().unwrap_or_else(|| Path::new("."));
     fs::create_dir_all(dir)?;
     bind_in(&dir.join(staging_name(path)), path, mode)
+}
+
+/// Returns true if a process listens on the socket. Does not wait for a frozen process.
+pub(crate) fn has_listener(path: &Path) -> bool {
+    let connected = Socket::new(Domain::UNIX, Type::STREAM, None).and_then(|socket| {
+        socket.set_nonblocking(true)?;
+        socket.connect(&SockAddr::unix(path)?)
+    });
+    connected.is_ok()
 }
 
 /// Checks that a socket can have this path, without creating anything.

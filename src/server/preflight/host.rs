@@ -1,13 +1,16 @@
 //! Checks of directories and addresses. Only a running replica makes them, because it has the user,
 //! the mounts and the capabilities of the next start. All functions block.
 
+use std::fs;
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::path::{Path, absolute};
 
+use hydrascale_cluster::Cluster;
 use hydrascale_config::{Config, OpenPort};
 use hydrascale_raft::Replica;
 use rustix::fs::{Access, access};
+use serde_json::Value;
 
 use super::{Preflight, StartProblem};
 use crate::error::ServeError;
@@ -16,16 +19,14 @@ use crate::listeners::{cannot_listen, local_socket};
 /// Listeners that a replica starts without.
 const OPTIONAL_LISTENERS: [&str; 2] = ["grpc_listen_addr", "tls_letsencrypt_listen"];
 
-pub(super) fn check(next: &Config, running: &Config, cluster_id: &str, found: &mut Preflight) {
+pub(super) fn check(next: &Config, running: &Config, cluster: &Cluster, found: &mut Preflight) {
     let data_dir = &next.cluster.data_dir;
     // The consensus layer watches the directory that is in use.
-    if *data_dir != running.cluster.data_dir
-        && Replica::cluster_of(data_dir).ok().flatten().as_deref() != Some(cluster_id)
-    {
+    if *data_dir != running.cluster.data_dir && !is_own_data(data_dir, cluster) {
         found.fail(StartProblem::DataDir(data_dir.clone()));
     }
     let socket = &next.listeners.unix_socket;
-    if let Err(source) = local_socket::check_path(socket) {
+    if let Err(source) = check_socket(socket, &running.listeners.unix_socket) {
         found.fail(ServeError::Socket { path: socket.clone(), source });
     }
     let socket_dir = socket.with_file_name(".");
@@ -40,6 +41,23 @@ pub(super) fn check(next: &Config, running: &Config, cluster_id: &str, found: &m
             found.fail(cannot_listen(port.key, port.address, error));
         }
     }
+}
+
+/// Returns true if `dir` has the identity of this replica, and not that of another member.
+fn is_own_data(dir: &Path, cluster: &Cluster) -> bool {
+    let bytes = fs::read(dir.join("identity.json")).unwrap_or_default();
+    let identity: Value = serde_json::from_slice(&bytes).unwrap_or_default();
+    Replica::cluster_of(dir).ok().flatten() == Some(cluster.status().cluster_id)
+        && identity.get("replica_id").and_then(Value::as_u64) == Some(cluster.replica_id().0)
+}
+
+fn check_socket(path: &Path, own: &Path) -> io::Result<()> {
+    local_socket::check_path(path)?;
+    let is_own = path == own || path.canonicalize().ok() == own.canonicalize().ok();
+    if !is_own && local_socket::has_listener(path) {
+        return Err(ErrorKind::AddrInUse.into());
+    }
+    Ok(())
 }
 
 /// Checks that this process can write to a directory, or can create it.
@@ -59,7 +77,7 @@ fn try_bind(port: &OpenPort, in_use: &[OpenPort]) -> io::Result<()> {
     if address.ip().is_unspecified() {
         address.set_ip(Ipv4Addr::UNSPECIFIED.into());
     }
-    let is_held = in_use.iter().any(|own| own.address.port() == address.port());
+    let is_held = in_use.iter().any(|own| overlaps(own, port));
     if is_held {
         address.set_port(0);
     }
@@ -68,4 +86,12 @@ fn try_bind(port: &OpenPort, in_use: &[OpenPort]) -> io::Result<()> {
     } else {
         TcpListener::bind(address).map(drop)
     }
+}
+
+/// Returns true if holding one port may prevent binding the other.
+fn overlaps(first: &OpenPort, second: &OpenPort) -> bool {
+    let [first_ip, second_ip] = [first, second].map(|port| port.address.ip().to_canonical());
+    first.is_udp == second.is_udp
+        && first.address.port() == second.address.port()
+        && (first_ip == second_ip || first_ip.is_unspecified() || second_ip.is_unspecified())
 }

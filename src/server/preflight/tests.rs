@@ -1,6 +1,7 @@
 //! Tests of the preflight check, with real files and a cluster in this process.
 
 use std::fs;
+use std::os::unix::net::UnixListener;
 
 use hydrascale_cluster::testing::{Start as _, Tailnet, op};
 use hydrascale_cluster::{alarm_findings, seal_noise_key};
@@ -131,6 +132,42 @@ async fn an_edit_that_was_never_reloaded_is_checked() {
         host.write("config.yaml", &text);
         let errors = check(&config, &cluster).await.error_lines().join("\n");
         assert!(errors.contains(expected), "{expected}: {errors}");
+    }
+}
+
+#[tokio::test]
+async fn a_port_or_socket_in_use_prevents_the_start_unless_this_replica_holds_it() {
+    let host = Host::new();
+    let (cluster, _control) = Tailnet::builder().start().await;
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let _sockets =
+        ["socket", "other"].map(|name| UnixListener::bind(host.0.path().join(name)).unwrap());
+    let elsewhere = host.configure(&format!("metrics_listen_addr: 127.0.0.2:{port}"));
+    let holder = host.configure(&format!("metrics_listen_addr: 127.0.0.1:{port}"));
+    assert_eq!(check(&holder, &cluster).await.error_lines(), [""; 0]);
+    let found = check(&elsewhere, &cluster).await;
+    assert!(matches!(found.errors[..], [ServeError::Listen { .. }]), "{found:?}");
+
+    let config = host.configure("");
+    host.write("config.yaml", &CONFIG.replace(": socket", ": other"));
+    let found = check(&config, &cluster).await;
+    assert!(matches!(found.errors[..], [ServeError::Socket { .. }]), "{found:?}");
+}
+
+#[tokio::test]
+async fn the_data_directory_of_another_member_prevents_the_start() {
+    let host = Host::new();
+    let config = host.configure("");
+    let (cluster, _control) = Tailnet::builder().start().await;
+    fs::create_dir(host.0.path().join("other")).unwrap();
+    host.write("config.yaml", &CONFIG.replace(": data", ": other"));
+    for (id, is_refused) in [(cluster.replica_id().0, false), (99, true)] {
+        let identity =
+            serde_json::json!({"cluster_id": cluster.status().cluster_id, "replica_id": id});
+        host.write("other/identity.json", &identity.to_string());
+        let errors = check(&config, &cluster).await.error_lines().join("\n");
+        assert_eq!(errors.contains("does not contain the data"), is_refused, "{errors}");
     }
 }
 
