@@ -94,11 +94,12 @@ pub(super) async fn check(config: &Config, out: &mut Output<'_>) -> anyhow::Resu
 /// Returns the errors and warnings of `configtest`, for `doctor`.
 pub(super) fn problems(config: &Config) -> anyhow::Result<ConfigCheck> {
     let mut checked = runtime()?.block_on(preflight(config, Subject::DataDir));
-    // `doctor` lists a key that only the service receives as not checked.
+    // `doctor` lists a key that only the service receives as not checked, and has its own port check.
     checked.errors.retain(|error| {
         !matches!(
             error,
             ServeError::Boot(BootError::SealingSource(SealingSourceError::Unset { .. }))
+                | ServeError::Listen { .. }
         )
     });
     let mut found =

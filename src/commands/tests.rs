@@ -284,7 +284,8 @@ fn serve_and_configtest_read_the_same_configuration() {
     // The example tells its reader to set this key.
     let host = [("HYDRASCALE_CLUSTER_DERP_PUBLIC_HOST", "r1.example.com")];
     let tested = call(&environment(&host), &format!("h configtest -c {file}"), "");
-    assert_eq!((tested.0, tested.2.as_str()), (0, ""));
+    assert_eq!(tested.0, 0, "{}", tested.2);
+    assert!(tested.2.lines().all(|line| line.contains("no cluster yet")), "{}", tested.2);
     for part in ["is valid", ":8080/tcp", ":3478/udp", ":7443/tcp"] {
         assert!(tested.1.contains(part), "{part}: {}", tested.1);
     }
@@ -347,6 +348,32 @@ fn configtest_names_unusable_files_and_costly_keys_of_a_replica_with_data() {
     for part in ["not a JSON list", "derp.paths: derp.yaml", "derp.urls: entry 1"] {
         assert!(warnings.contains(part), "{part}: {warnings}");
     }
+}
+
+#[test]
+fn configtest_refuses_a_wrong_directory_or_address_only_on_the_host_of_a_replica() {
+    let dir = tempfile::tempdir().unwrap();
+    let [data, socket] = ["data", "socket"].map(|name| dir.path().join(name));
+    let mut variables = replica_variables(data.to_str().unwrap());
+    variables.extend([
+        ("HYDRASCALE_UNIX_SOCKET", socket.to_str().unwrap()),
+        ("HYDRASCALE_METRICS_LISTEN_ADDR", "203.0.113.77:9090"),
+    ]);
+    // Without a `cluster` block, the first start would create a cluster.
+    let file = dir.path().join("config.yaml");
+    std::fs::write(&file, "cluster: {replica_name: one}").unwrap();
+    let line = format!("h configtest -c {}", file.display());
+    let expect = |expected_code, part: &str| {
+        let (code, _, said) = call(&environment(&variables), &line, "");
+        assert!(code == expected_code && said.contains(part), "{part}: {said}");
+    };
+    expect(0, "no cluster yet");
+    expect(0, "cannot listen on 203.0.113.77");
+    let _running = std::os::unix::net::UnixListener::bind(&socket).unwrap();
+    expect(1, "does not contain the data");
+    let plain = replica_variables(data.to_str().unwrap());
+    assert_eq!(call(&environment(&plain), "h cluster init", "").0, 0);
+    expect(1, "cannot listen on 203.0.113.77");
 }
 
 #[test]

@@ -114,8 +114,10 @@ pub async fn preflight(config: &Config, subject: Subject) -> Preflight {
         let next = NextStart::read(&config, &subject, &mut found)?;
         found.notices = [next.config.notices.clone(), check_reachability(&next.config)].concat();
         required::check(&next, &mut found);
-        if let Subject::Running(cluster) = &subject {
-            host::check(&next.config, &config, cluster, &mut found);
+        match &subject {
+            Subject::Starting => {}
+            Subject::DataDir => host::check_from_outside(&next, &mut found),
+            Subject::Running(cluster) => host::check(&next.config, &config, cluster, &mut found),
         }
         Ok::<_, ConfigErrors>((Arc::new(next), found))
     });

@@ -40,6 +40,11 @@ impl Source {
     }
 }
 
+/// Returns true if the replica has no data, and its start neither creates nor joins a cluster.
+pub(crate) fn needs_init_or_join(config: &ClusterConfig) -> bool {
+    matches!(Source::of(config), Ok(Source::Missing)) && !super::rejoin::is_wiped(config)
+}
+
 /// Checks the start of a replica with this configuration, and returns warnings.
 ///
 /// # Errors

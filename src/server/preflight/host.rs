@@ -1,5 +1,5 @@
-//! Checks of directories and addresses. Only a running replica makes them, because it has the user,
-//! the mounts and the capabilities of the next start. All functions block.
+//! Checks of directories and addresses. Only a running replica makes all of them, because it has
+//! the user, the mounts and the capabilities of the next start. All functions block.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -9,10 +9,12 @@ use std::path::{Path, absolute};
 use hydrascale_cluster::Cluster;
 use hydrascale_config::{Config, OpenPort};
 use hydrascale_raft::Replica;
+use hydrascale_runtime::chain;
 use rustix::fs::{Access, access};
 use serde_json::Value;
 
-use super::{Preflight, StartProblem};
+use super::{NextStart, Preflight, StartProblem};
+use crate::boot::new_cluster::needs_init_or_join;
 use crate::error::ServeError;
 use crate::listeners::{cannot_listen, local_socket};
 
@@ -40,6 +42,41 @@ pub(super) fn check(next: &Config, running: &Config, cluster: &Cluster, found: &
         if let Err(error) = try_bind(port, &in_use) {
             found.fail(cannot_listen(port.key, port.address, error));
         }
+    }
+}
+
+/// Makes the checks that another process can make. On a host without a replica they only warn,
+/// because the file may be meant for another host.
+pub(super) fn check_from_outside(next: &NextStart, found: &mut Preflight) {
+    if !next.is_member {
+        check_missing_data(&next.config, found);
+    }
+    // The replica may hold any of these ports.
+    let ports = next.config.open_ports();
+    for port in ports.iter().filter(|port| !OPTIONAL_LISTENERS.contains(&port.key)) {
+        match try_bind(port, &ports).map_err(|error| cannot_listen(port.key, port.address, error)) {
+            Ok(()) => {}
+            Err(error) if next.is_member => found.fail(error),
+            Err(error) => {
+                found.advise(format!("{}; use an address of the replica's host", chain(&error)))
+            }
+        }
+    }
+}
+
+fn check_missing_data(config: &Config, found: &mut Preflight) {
+    let data_dir = &config.cluster.data_dir;
+    let may_be_headscale = config.headscale_database.is_some() || config.noise_key_import.is_some();
+    let is_running = !may_be_headscale && local_socket::has_listener(&config.listeners.unix_socket);
+    match (needs_init_or_join(&config.cluster), is_running) {
+        (true, true) => found.fail(StartProblem::DataDir(data_dir.clone())),
+        (false, true) => found.advise(StartProblem::DataDir(data_dir.clone()).to_string()),
+        (true, false) => found.advise(format!(
+            "cluster.data_dir: {} belongs to no cluster yet; run `cluster init` or `cluster join` \
+             before the first start, or correct the path if this replica has run before",
+            data_dir.display()
+        )),
+        (false, false) => {}
     }
 }
 
