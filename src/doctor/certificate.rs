@@ -29,17 +29,15 @@ pub(crate) fn check(
         let remedy = "install an X.509 certificate of version 3 that has subjectAltName";
         return report.error(Certificates, format!("{subject} is malformed"), remedy);
     };
-    if ServerName::try_from(host).is_ok_and(|name| verify_server_name(&parsed, &name).is_err()) {
-        let names = list(&names(&fields));
+    if let Some(problem) = wrong_name(&parsed, &fields, host) {
         report.error(
             Certificates,
-            format!("{subject} is not valid for {host}, but for [{names}]"),
+            format!("{subject} {problem}"),
             format!("install a certificate that has {host} in subjectAltName, or correct the URL"),
         );
     }
     let now = probe.clock.now();
-    let start = fields.validity().not_before.timestamp();
-    let start = Timestamp::from_unix_ms(start.saturating_mul(1000));
+    let start = valid_from(&fields);
     let renew = "renew it, and reload a load balancer that presents it";
     match overdue_end(chain, now) {
         Some(end) if end < now => {
@@ -67,6 +65,39 @@ pub(crate) fn check(
             }
         }
     }
+}
+
+/// Describes a certificate that is not valid yet, or not valid for `host`. Each text continues a
+/// sentence that begins with the certificate.
+pub fn certificate_problems(
+    chain: &[CertificateDer<'_>],
+    host: Option<&str>,
+    now: Timestamp,
+) -> Vec<String> {
+    let Some(leaf) = chain.first() else { return Vec::new() };
+    let (Ok(parsed), Ok((_, fields))) =
+        (ParsedCertificate::try_from(leaf), parse_x509_certificate(leaf))
+    else {
+        return Vec::new();
+    };
+    let start = valid_from(&fields);
+    let early = (now < start).then(|| format!("is not valid before {start}"));
+    early.into_iter().chain(host.and_then(|host| wrong_name(&parsed, &fields, host))).collect()
+}
+
+fn wrong_name(
+    parsed: &ParsedCertificate<'_>,
+    fields: &X509Certificate<'_>,
+    host: &str,
+) -> Option<String> {
+    let name = ServerName::try_from(host).ok()?;
+    verify_server_name(parsed, &name)
+        .is_err()
+        .then(|| format!("is not valid for {host}, but for [{}]", list(&names(fields))))
+}
+
+fn valid_from(fields: &X509Certificate<'_>) -> Timestamp {
+    Timestamp::from_unix_ms(fields.validity().not_before.timestamp().saturating_mul(1000))
 }
 
 /// Returns the reason why this host does not trust a chain.

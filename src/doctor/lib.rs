@@ -23,6 +23,7 @@ mod storage;
 #[cfg(test)]
 mod tests;
 
+pub use self::certificate::certificate_problems;
 pub use self::command::{DoctorArgs, run};
 pub use self::host::{ConfigCheck, Configtest};
 pub use self::ports::check_collisions;

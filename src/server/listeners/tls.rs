@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use hydrascale_config::{Config, RelayCertificate, TlsFiles};
+use hydrascale_doctor::certificate_problems;
 use hydrascale_net::certificate::{
     CHECK_INTERVAL, CertificateError, CertificateFiles, CurrentCertificate, expiry, overdue_end,
     server_config,
@@ -103,40 +104,56 @@ pub(crate) fn spawn(
     reload
 }
 
-/// End of the validity of a certificate file.
+/// Validity of a certificate file.
 #[derive(Debug)]
-pub(crate) struct Expiry {
+pub(crate) struct Validity {
     /// Setting that names the file.
     pub(crate) key: &'static str,
-    pub(crate) at: Timestamp,
+    pub(crate) end: Timestamp,
     /// True if the certificate should have been renewed by now.
     pub(crate) is_overdue: bool,
+    /// Reasons other than the expiry for which clients reject the certificate.
+    pub(crate) problems: Vec<String>,
 }
 
-/// Loads the configured certificates, and returns when they expire.
+/// Loads the configured certificates, and returns their validity.
 ///
 /// # Errors
 /// A certificate cannot be used, so that the replica would not start.
-pub(crate) fn check_tls(config: &Config) -> Result<Vec<Expiry>, CertificateError> {
+pub(crate) fn check_tls(config: &Config) -> Result<Vec<Validity>, CertificateError> {
     let client = config.tls.as_ref().map(|files| {
         let files = CertificateFiles::new(files.cert_path.clone(), files.key_path.clone());
-        ("tls_cert_path", files)
+        ("tls_cert_path", files, verified_host(config))
     });
     let relay = match &config.derp.certificate {
         RelayCertificate::Files { cert_path, key_path } => {
             let files = CertificateFiles::new(cert_path.clone(), key_path.clone());
-            Some(("cluster.derp.cert_file", files))
+            Some(("cluster.derp.cert_file", files, None))
         }
         RelayCertificate::SelfSigned => None,
     };
     let provider = aws_lc_rs::default_provider();
-    let mut expiries = Vec::new();
-    for (key, mut files) in client.into_iter().chain(relay) {
+    let mut validities = Vec::new();
+    for (key, mut files, host) in client.into_iter().chain(relay) {
         let certificate = files.load(&provider)?;
         let is_overdue = overdue_end(&certificate.cert, now()).is_some();
-        expiries.extend(expiry(&certificate.cert).map(|at| Expiry { key, at, is_overdue }));
+        let problems = certificate_problems(&certificate.cert, host, now());
+        validities.extend(expiry(&certificate.cert).map(|end| Validity {
+            key,
+            end,
+            is_overdue,
+            problems,
+        }));
     }
-    Ok(expiries)
+    Ok(validities)
+}
+
+/// Returns the name that clients expect in `tls_cert_path`, unless a proxy may terminate their TLS.
+fn verified_host(config: &Config) -> Option<&str> {
+    let listeners = &config.listeners;
+    let is_direct =
+        listeners.trusted_proxies.is_empty() && listeners.proxy_protocol.client.networks.is_empty();
+    (is_direct && config.server_url.is_https()).then(|| config.server_url.host())
 }
 
 #[cfg(test)]

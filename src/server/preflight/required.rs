@@ -12,7 +12,7 @@ use super::{NextStart, Preflight, StartProblem};
 use crate::additional::check_base_domain;
 use crate::boot::new_cluster::check_start;
 use crate::boot::{self, BootError};
-use crate::listeners::tls::{Expiry, check_tls};
+use crate::listeners::tls::{Validity, check_tls};
 use crate::sealing::source;
 
 pub(super) fn check(next: &NextStart, found: &mut Preflight) {
@@ -56,17 +56,20 @@ fn check_sealing_keys(next: &NextStart, found: &mut Preflight) {
 
 /// An expired certificate does not prevent the start, because the quorum may need this replica.
 fn check_certificates(config: &Config, found: &mut Preflight) {
-    let expiries = match check_tls(config) {
-        Ok(expiries) => expiries,
+    let validities = match check_tls(config) {
+        Ok(validities) => validities,
         Err(error) => return found.fail(error),
     };
-    found.certificate_expiry = expiries.iter().map(|expiry| expiry.at).min();
-    for Expiry { key, at, is_overdue } in expiries {
-        if at <= now() {
-            let problem = format!("{key}: the certificate expired at {at}");
+    found.certificate_expiry = validities.iter().map(|validity| validity.end).min();
+    for Validity { key, end, is_overdue, problems } in validities {
+        for problem in problems {
+            found.warn(FindingCode::InputUnusable, format!("{key}: the certificate {problem}"));
+        }
+        if end <= now() {
+            let problem = format!("{key}: the certificate expired at {end}");
             found.warn(FindingCode::TlsCertificateExpired, problem);
         } else if is_overdue {
-            let problem = format!("{key}: the certificate is valid until {at}");
+            let problem = format!("{key}: the certificate is valid until {end}");
             found.warn(FindingCode::TlsCertificateExpiring, problem);
         }
     }

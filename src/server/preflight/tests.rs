@@ -171,6 +171,40 @@ async fn the_data_directory_of_another_member_prevents_the_start() {
     }
 }
 
+#[tokio::test]
+async fn a_certificate_that_is_not_valid_yet_is_reported() {
+    let host = Host::new();
+    let key = KeyPair::generate().unwrap();
+    let mut params = CertificateParams::new(vec!["hs.example.org".to_owned()]).unwrap();
+    params.not_before = OffsetDateTime::now_utc() + Duration::days(10);
+    host.write("tls.crt", &params.self_signed(&key).unwrap().pem());
+    host.write("tls.key", &key.serialize_pem());
+    let (cluster, _control) = Tailnet::builder().start().await;
+    let found = check(&host.configure(TLS), &cluster).await;
+    assert_eq!(found.error_lines(), [""; 0]);
+    assert!(found.warning_lines().concat().contains("is not valid before"), "{found:?}");
+}
+
+#[tokio::test]
+async fn a_certificate_for_another_name_is_reported_unless_a_proxy_may_terminate_tls() {
+    let host = Host::new();
+    host.write_certificate(90);
+    let config = host.configure(TLS);
+    let (cluster, _control) = Tailnet::builder().start().await;
+    for (url, proxy, is_reported) in [
+        ("https://hs.example.org", "", false),
+        ("https://other.example.org", "", true),
+        ("https://other.example.org", "trusted_proxies: [10.0.0.1/32]", false),
+    ] {
+        let base = CONFIG.replace("http://127.0.0.1:8080", url);
+        host.write("config.yaml", &format!("{base}{TLS}\n{proxy}"));
+        let found = check(&config, &cluster).await;
+        assert_eq!(found.error_lines(), [""; 0]);
+        let warnings = found.warning_lines().concat();
+        assert_eq!(warnings.contains("is not valid for"), is_reported, "{warnings}");
+    }
+}
+
 /// Directory with the files of a replica.
 struct Host(TempDir);
 
