@@ -4,6 +4,8 @@
 //! ends with two keyed hashes: one of the name and the size, and one of the name and the ciphertext.
 
 use std::fs;
+use std::io;
+use std::os::unix::fs::FileTypeExt;
 use std::path::Path;
 
 use age::pq::Identity;
@@ -29,6 +31,11 @@ impl RecoverySecret {
 
     /// Reads the first line of a file that is neither empty nor a comment.
     pub(crate) fn load(path: &Path) -> Result<Self, Error> {
+        // Opening a pipe waits for a writer, and the secret is read more than once.
+        if path.metadata().is_ok_and(|metadata| metadata.file_type().is_fifo()) {
+            let error = io::Error::other("it is a named pipe; use a regular file");
+            return Err(Error::SecretFile(path.to_owned(), error));
+        }
         let text = fs::read_to_string(path)
             .map(Zeroizing::new)
             .map_err(|error| Error::SecretFile(path.to_owned(), error))?;

@@ -15,7 +15,7 @@ use hydrascale_server::{
     BootError, SealingSourceError, ServeError, Subject, check_move, preflight,
 };
 use serde_json::json;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Builder;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ConfigCommand {
@@ -64,7 +64,7 @@ pub(super) fn test(config: &Config, out: &mut Output<'_>) -> anyhow::Result<()> 
     for warning in check_move(config)? {
         out.note(&format!("warning: {warning}"));
     }
-    runtime()?.block_on(check(config, out))?;
+    block_on(check(config, out))??;
     let mut text = String::new();
     let mut ports = Vec::new();
     for port in config.open_ports() {
@@ -93,7 +93,7 @@ pub(super) async fn check(config: &Config, out: &mut Output<'_>) -> anyhow::Resu
 
 /// Returns the errors and warnings of `configtest`, for `doctor`.
 pub(super) fn problems(config: &Config) -> anyhow::Result<ConfigCheck> {
-    let mut checked = runtime()?.block_on(preflight(config, Subject::DataDir));
+    let mut checked = block_on(preflight(config, Subject::DataDir))?;
     // `doctor` lists a key that only the service receives as not checked, and has its own port check.
     checked.errors.retain(|error| {
         !matches!(
@@ -111,8 +111,12 @@ pub(super) fn problems(config: &Config) -> anyhow::Result<ConfigCheck> {
     Ok(found)
 }
 
-fn runtime() -> std::io::Result<Runtime> {
-    Builder::new_current_thread().enable_time().build()
+/// Runs a check, and abandons the file reads that have timed out.
+fn block_on<T>(work: impl Future<Output = T>) -> std::io::Result<T> {
+    let runtime = Builder::new_current_thread().enable_time().build()?;
+    let result = runtime.block_on(work);
+    runtime.shutdown_background();
+    Ok(result)
 }
 
 /// Writes the keys that the file and the environment set to `config.dump.yaml` beside the file.

@@ -17,6 +17,7 @@ mod listeners;
 mod metrics;
 mod outage_record;
 mod own_threads;
+mod pipes;
 mod policy_file;
 mod preflight;
 mod reachability;

@@ -24,6 +24,8 @@ use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use crate::pipes::refuse_pipe;
+
 /// Delay between attempts while the cluster accepts no changes.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Time for which a replica without a usable file waits to receive the cluster's policy.
@@ -325,6 +327,8 @@ pub(super) fn has_policy(state: &State) -> bool {
 
 /// Reads a text file of at most `bytes_max` bytes.
 pub(super) async fn read_text(path: &Path, bytes_max: usize) -> Result<String, ReadTextError> {
+    let owned = path.to_owned();
+    tokio::task::spawn_blocking(move || refuse_pipe(&owned)).await.map_err(io::Error::other)??;
     let file = tokio::fs::File::open(path).await?;
     let mut text = String::new();
     let limit = bytes_max as u64 + 1;

@@ -87,7 +87,12 @@ pub(super) fn start(
 fn load_key(config: &Config) -> Result<RelayPrivateKey, ServeError> {
     let own = config.cluster.data_dir.join("derp_private.key");
     let load_own = || load_own_file(&own, || RelayPrivateKey::load_or_create(&own));
-    let Some(path) = &config.derp.private_key_path else {
+    let Some(path) = config
+        .derp
+        .private_key_path
+        .as_deref()
+        .filter(|path| crate::pipes::refuse_pipe(path).is_ok())
+    else {
         return Ok(load_own()?);
     };
     // Clients learn the key when they connect, so any key works.

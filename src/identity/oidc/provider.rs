@@ -1,6 +1,7 @@
 //! Client of one identity provider.
 
 use std::collections::BTreeMap;
+use std::os::unix::fs::FileTypeExt;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use hydrascale_config::{ClientSecret, PkceMethod, ProviderConfig};
@@ -371,6 +372,14 @@ pub async fn check_available(config: &ProviderConfig) -> Result<(), Failure> {
 
 /// Checks that the client secret can be read.
 pub async fn check_client_secret(config: &ProviderConfig) -> Result<(), Failure> {
+    // Opening a pipe waits for a writer, and reading it would take the secret from a login.
+    if let ClientSecret::File(path) = &config.client_secret
+        && tokio::fs::metadata(path).await.is_ok_and(|metadata| metadata.file_type().is_fifo())
+    {
+        let detail =
+            format!("client_secret_path {} is a named pipe; use a regular file", path.display());
+        return Err(Reason::ProviderError.because(detail));
+    }
     client_secret(config).await.map(drop)
 }
 

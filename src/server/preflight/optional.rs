@@ -16,6 +16,7 @@ use tokio::time::timeout;
 
 use super::{NextStart, Preflight};
 use crate::extra_records;
+use crate::pipes::refuse_pipe;
 use crate::policy_file::{PolicyFile, has_policy};
 use crate::relay::derp_sources;
 
@@ -70,7 +71,10 @@ async fn check_files(next: &Arc<NextStart>, found: &mut Preflight) {
 
 fn check_blocking(config: &Config) -> Vec<String> {
     let mut problems = Vec::new();
-    if let Some(Err(error)) = config.cluster.rejoin_secret_file.as_deref().map(SealingKeys::read) {
+    let rejoin_secret = config.cluster.rejoin_secret_file.as_deref();
+    if let Some(Err(error)) = rejoin_secret.map(refuse_pipe) {
+        problems.push(format!("cluster.rejoin_secret_file: {error}"));
+    } else if let Some(Err(error)) = rejoin_secret.map(SealingKeys::read) {
         problems.push(format!("cluster.rejoin_secret_file: {}", chain(&error)));
     }
     let bucket = config.backup.as_ref().and_then(|backup| backup.bucket.as_ref());

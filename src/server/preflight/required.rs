@@ -13,6 +13,7 @@ use crate::additional::check_base_domain;
 use crate::boot::new_cluster::check_start;
 use crate::boot::{self, BootError};
 use crate::listeners::tls::{Validity, check_tls};
+use crate::pipes::refuse_pipe;
 use crate::sealing::source;
 
 pub(super) fn check(next: &NextStart, found: &mut Preflight) {
@@ -89,6 +90,10 @@ fn check_ports(config: &Config, found: &mut Preflight) {
 /// The start creates a missing file. A member falls back on a key in its data directory.
 fn check_relay_key(next: &NextStart, found: &mut Preflight) {
     let path = next.config.derp.private_key_path.as_deref().filter(|path| path.exists());
+    if let Some(Err(error)) = path.map(refuse_pipe) {
+        let problem = format!("derp.server.private_key_path: {error}");
+        return found.warn(FindingCode::InputUnusable, problem);
+    }
     match path.map(RelayPrivateKey::load_or_create) {
         Some(Err(error)) if next.is_member => {
             let problem = format!("derp.server.private_key_path: {}", chain(&error));

@@ -205,6 +205,25 @@ async fn a_certificate_for_another_name_is_reported_unless_a_proxy_may_terminate
     }
 }
 
+#[tokio::test]
+async fn a_named_pipe_in_place_of_an_optional_file_does_not_block() {
+    let host = Host::new();
+    let mode = rustix::fs::Mode::RWXU;
+    rustix::fs::mkfifoat(rustix::fs::CWD, host.0.path().join("pipe"), mode).unwrap();
+    let (cluster, _control) = Tailnet::builder().start().await;
+    cluster.ok(op::set_policy("{}")).await;
+    for lines in [
+        "policy: {path: pipe}",
+        "backup: {url: 's3://example-backups/test', recovery_secret_file: pipe}",
+        "derp: {paths: [pipe]}",
+        "derp: {server: {private_key_path: pipe}}",
+    ] {
+        let found = check(&host.configure(lines), &cluster).await;
+        assert_eq!(found.error_lines(), [""; 0]);
+        assert!(found.warning_lines().concat().contains("named pipe"), "{lines}: {found:?}");
+    }
+}
+
 /// Directory with the files of a replica.
 struct Host(TempDir);
 
