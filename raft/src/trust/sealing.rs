@@ -184,8 +184,8 @@ pub enum UnsealError {
     #[error(
         "sealing key {id} is missing: the cluster's secrets are sealed under it; copy it from \
          another replica into the file that cluster.sealing_key_file names, then restart this \
-         replica; if no file has it, keep the other replicas running and reseal with `cluster \
-         rotate-sealing-key`"
+         replica; if no file has it, restart no other replica, and run `cluster \
+         rotate-sealing-key` on one that has been running since before the key was lost"
     )]
     MissingKey {
         /// Id of the missing key.

@@ -42,8 +42,9 @@ pub enum SealingSourceError {
     },
     /// The text does not have the format of a key file.
     #[error(
-        "line {line} from {origin} {reason}: a key is `hssealkey:` and 64 hex digits; generate one \
-         with `hydrascale generate sealing-key`"
+        "line {line} from {origin} {reason}: a key is `hssealkey:` and 64 hex digits; if it was \
+         overwritten, restore the old key, which the stored data may need; otherwise run \
+         `hydrascale generate sealing-key`"
     )]
     Line {
         /// Configured source.
@@ -159,6 +160,21 @@ mod tests {
             let error = chain(&read_with(&source, |_| None).unwrap_err());
             assert!(error.contains(expected) && !error.contains("secret"), "{error}");
         }
+    }
+
+    #[test]
+    fn an_overwritten_key_is_to_be_restored_or_resealed_on_another_replica() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("seal");
+        let id = SealingKeys::add_to_file(&path).unwrap();
+        std::fs::write(&path, "junk").unwrap();
+        for source in [SealingKeySource::File(path), SealingKeySource::Command(shell("echo junk"))]
+        {
+            let error = chain(&read_with(&source, |_| None).unwrap_err());
+            assert!(error.contains("restore the old key"), "{error}");
+        }
+        let missing = hydrascale_raft::UnsealError::MissingKey { id }.to_string();
+        assert!(missing.contains("on one that has been running"), "{missing}");
     }
 
     #[test]

@@ -158,7 +158,8 @@ pub enum SealingFileError {
     },
     /// A line is invalid.
     #[error(
-        "line {line} of {} {reason}: a key is `hssealkey:` and 64 hex digits; generate one with \
+        "line {line} of {} {reason}: a key is `hssealkey:` and 64 hex digits; if the file was \
+         overwritten, restore the old key, which the stored data may need; otherwise run \
          `hydrascale generate sealing-key`",
         path.display()
     )]
