@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use futures::FutureExt as _;
 use hydrascale_config::{Config, Environment};
 use hydrascale_kit::cluster::{Cluster, Options, Tls};
@@ -130,6 +130,7 @@ async fn restart_if_allowed(cluster: &mut Cluster) -> Result<bool> {
     let asked = cluster.replica(0)?;
     let words = ["cluster", "upgrade", "check", cluster.replica(VICTIM)?.name()];
     let decide = async || match asked.command(&words).await {
+        Ok(result) if result.to_string().contains("it does not answer") => Err(anyhow!("{result}")),
         Ok(_) => Ok(true),
         Err(error) if error.to_string().contains("would not start") => Ok(false),
         Err(error) => Err(error),

@@ -7,7 +7,7 @@ use hydrascale_raft::{MemberStatus, PreflightError, Repair};
 use hydrascale_state::State;
 use hydrascale_types::ReplicaId;
 
-use super::upgrade::add_obstacles;
+use super::upgrade::{add_obstacles, down_member, obstacles};
 use crate::handle::Cluster;
 
 impl Cluster {
@@ -19,14 +19,26 @@ impl Cluster {
             verdict.obstacles.push(format!("replica {id} is not a member"));
         }
         // The other members are asked too, because a damaged one is about to leave the quorum.
-        let (healthy, failing): (Vec<_>, Vec<_>) = members.into_iter().partition(is_healthy);
+        let (healthy, mut failing): (Vec<_>, Vec<_>) = members.into_iter().partition(is_healthy);
         let checks: Vec<_> =
             healthy.iter().map(|member| self.inner.consensus.preflight(member.id)).collect();
         let results = join_all(checks).await;
         for (member, result) in healthy.iter().zip(results) {
             verdict.add(member, replica.is_none_or(|id| id == member.id), result);
         }
-        let mut upgrade = self.report().upgrade;
+        let report = self.report();
+        if let Some(down) = down_member(&report.status, replica) {
+            failing.retain(|member| member.id != down.id);
+            verdict.warnings.push(format!(
+                "{} was not checked: it does not answer; run `configtest` on its host",
+                label(down)
+            ));
+        }
+        let repair = self.inner.consensus.running_repair();
+        let outages = pending_outages(&report, self.tailnets().first(), repair);
+        let mut upgrade =
+            UpgradeStatus { waits_for: obstacles(&report.status, replica), ..report.upgrade };
+        add_obstacles(&mut upgrade, outages);
         if upgrade.safe {
             let recovered =
                 failing.iter().map(|member| format!("{} has only just recovered", label(member)));

@@ -2,7 +2,8 @@
 //! remaining steps. Pure: computed from the status of one replica.
 
 use hydrascale_api_types::cluster::{MemberReport, UpgradePhase, UpgradeStatus};
-use hydrascale_raft::{Levels, Status};
+use hydrascale_raft::{Levels, MemberStatus, Status};
+use hydrascale_types::ReplicaId;
 
 /// Maximum number of entries behind the last committed one at which a replica counts as caught up.
 const CAUGHT_UP_ENTRIES: u64 = 100;
@@ -18,7 +19,7 @@ pub(crate) fn upgrade_status(status: &Status<MemberReport>) -> UpgradeStatus {
         let max = member.status.feature_levels.map(|levels| levels.max);
         max.is_some() && max < highest
     };
-    let waits_for = obstacles(status);
+    let waits_for = obstacles(status, None);
     let upgrade = UpgradeStatus {
         phase: phase(status, supported.filter(|_| all_known)),
         feature_level: status.feature_level,
@@ -54,15 +55,25 @@ fn phase(status: &Status<MemberReport>, supported: Option<u32>) -> UpgradePhase 
     }
 }
 
-/// Returns the reasons why no replica should be restarted now.
-fn obstacles(status: &Status<MemberReport>) -> Vec<String> {
-    let mut waits_for: Vec<String> =
-        status.members.iter().filter_map(|member| obstacle(status, member)).collect();
+/// Returns the reasons why `target`, or any replica, should not be restarted now. The target itself
+/// may be drained or down.
+pub(super) fn obstacles(status: &Status<MemberReport>, target: Option<ReplicaId>) -> Vec<String> {
+    let down = down_member(status, target);
+    let mut waits_for: Vec<String> = status
+        .members
+        .iter()
+        .filter(|member| down.is_none_or(|down| down.id != member.status.id))
+        .filter_map(|member| obstacle(status, member, target))
+        .collect();
     if status.leader.is_none() {
         waits_for.push("there is no leader".to_owned());
     }
     if status.joint {
         waits_for.push("a membership change is in progress".to_owned());
+    }
+    // The quorum already works without this voter.
+    if status.quorum && down.is_some_and(|member| member.voter) {
+        return waits_for;
     }
     let voters = status.members.iter().filter(|member| member.status.voter).count();
     if status.tolerated_failures == 0 && voters < 3 {
@@ -77,7 +88,24 @@ fn obstacles(status: &Status<MemberReport>) -> Vec<String> {
     waits_for
 }
 
-fn obstacle(status: &Status<MemberReport>, member: &MemberReport) -> Option<String> {
+/// Returns `target` if it does not answer. A leader may only be cut off from this replica.
+pub(super) fn down_member(
+    status: &Status<MemberReport>,
+    target: Option<ReplicaId>,
+) -> Option<&MemberStatus> {
+    let id = target.filter(|id| status.leader != Some(*id))?;
+    status
+        .members
+        .iter()
+        .map(|member| &member.status)
+        .find(|member| member.id == id && !member.reachable)
+}
+
+fn obstacle(
+    status: &Status<MemberReport>,
+    member: &MemberReport,
+    target: Option<ReplicaId>,
+) -> Option<String> {
     let label = format!("replica {} ({})", member.status.id, member.status.name);
     if !member.status.reachable {
         return Some(format!("{label} does not answer"));
@@ -88,7 +116,7 @@ fn obstacle(status: &Status<MemberReport>, member: &MemberReport) -> Option<Stri
     let Some(announced) = member.announced.as_ref().filter(|known| !known.dead) else {
         return Some(format!("{label} has started but does not serve clients yet"));
     };
-    if announced.drained {
+    if announced.drained && target != Some(member.status.id) {
         return Some(format!(
             "{label} is drained: run `cluster undrain {}` after the maintenance",
             member.status.id
@@ -137,8 +165,6 @@ fn next(upgrade: &UpgradeStatus) -> String {
 #[cfg(test)]
 mod tests {
     use hydrascale_api_types::cluster::AnnouncedStatus;
-    use hydrascale_raft::MemberStatus;
-    use hydrascale_types::ReplicaId;
 
     use super::*;
 
@@ -202,6 +228,22 @@ mod tests {
         let rolling = upgrade_status(&seen);
         assert_eq!(rolling.phase, UpgradePhase::Rolling);
         assert!(rolling.behind.is_empty());
+    }
+
+    #[test]
+    fn a_drained_or_stopped_replica_does_not_block_its_own_restart() {
+        let allowed = |seen: &Status<MemberReport>| {
+            [Some(2), Some(3), None].map(|id| obstacles(seen, id.map(ReplicaId)).is_empty())
+        };
+        let mut seen = status([1, 2, 3].map(|id| member(id, "1", 1)));
+        seen.members[1].announced.as_mut().unwrap().drained = true;
+        assert_eq!(allowed(&seen), [true, false, false]);
+        seen.tolerated_failures = 0;
+        assert_eq!(allowed(&seen), [false; 3], "a drained replica still votes");
+        seen.members[1].status.reachable = false;
+        assert_eq!(allowed(&seen), [true, false, false]);
+        seen.members[2].status.reachable = false;
+        assert_eq!(allowed(&seen), [false; 3]);
     }
 
     #[test]

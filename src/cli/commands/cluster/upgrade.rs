@@ -97,10 +97,17 @@ async fn wait_until_safe(
     let obstacles = |report: &ClusterReport| {
         Some(report.upgrade.waits_for.join("; ")).filter(|text| !text.is_empty())
     };
+    // The plain status counts a drained or stopped replica even against its own restart.
+    let known_obstacles = |report: &ClusterReport| {
+        let is_out_of_service = replica.and_then(|id| report.member(id)).is_some_and(|member| {
+            !member.status.reachable || member.announced.as_ref().is_some_and(|known| known.drained)
+        });
+        obstacles(report).filter(|_| !is_out_of_service)
+    };
     let mut printed: Option<String> = None;
     loop {
         // The status is cheap, so the replicas read their files only after it allows the restart.
-        follow(context, wait.saturating_sub(begin.elapsed()), obstacles).await?;
+        follow(context, wait.saturating_sub(begin.elapsed()), known_obstacles).await?;
         let call =
             GET_CLUSTER_STATUS.call([]).query("preflight", true).optional_query("replica", replica);
         let report = context.api()?.waiting_longer(PREFLIGHT_TIMEOUT).call(call).await?;
