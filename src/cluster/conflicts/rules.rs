@@ -60,11 +60,14 @@ pub(super) fn loses(own: &Introduction, other: &Introduction) -> Option<Ground> 
 }
 
 fn supersedes(copy: &Introduction, origin: &Introduction, fork: Fork) -> bool {
-    if fork.is_drill {
+    let is_copy_used = has_changed_since(copy, fork.state_at_ms);
+    let is_copy_outdated = has_changed_since(origin, fork.state_at_ms);
+    let is_abandoned = !is_copy_used && is_copy_outdated && !is_starting(origin);
+    if fork.is_drill || is_abandoned {
         false
     } else if has_outlived(origin, copy) {
         // The origin was never lost, so it yields only if that costs no change.
-        has_changed_since(copy, fork.state_at_ms) && !has_changed_since(origin, fork.state_at_ms)
+        is_copy_used && !is_copy_outdated
     } else {
         // With the restore, the operator has given up the changes before it.
         !has_changed_since(origin, fork.created_at_ms)

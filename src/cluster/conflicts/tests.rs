@@ -130,6 +130,27 @@ async fn a_stolen_backup_stops_no_running_origin_even_after_a_restart() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_abandoned_restore_does_not_stop_a_serving_origin_with_newer_data() {
+    let mut world = World::restored_from_an_old_backup().await;
+    world.start("o1").await;
+    world.start("o2").await;
+    world.settle().await;
+    world.start("c1").await;
+    assert_eq!(world.serving(), ["o1", "o2"]);
+    world.settle().await;
+    assert_eq!(world.serving(), ["o1", "o2"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_origin_that_yields_at_its_start_does_not_stop_the_restore_later() {
+    let mut world = World::restored_from_an_old_backup().await;
+    world.start("c1").await;
+    world.start("o1").await;
+    world.settle().await;
+    assert_eq!(world.serving(), ["c1"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_empty_cluster_beside_old_backups_serves_only_after_it_is_kept() {
     let mut world = World::recovered().await;
     world.start("o1").await;
@@ -268,6 +289,20 @@ impl World {
             searches: BTreeMap::new(),
         };
         world.recover();
+        world
+    }
+
+    /// The copy lacks a change that the origin made before the restore.
+    async fn restored_from_an_old_backup() -> Self {
+        let mut world = Self::recovered().await;
+        world.start("o1").await;
+        world.change("o1", "ann").await;
+        world.stop("o1");
+        world.advance_clocks();
+        let mut lineage = replica(&world.copy, URL).lineage();
+        lineage.forks[0].created_at_ms = world.origin.now().unix_ms();
+        world.copy.set_lineage(lineage);
+        world.advance_clocks();
         world
     }
 

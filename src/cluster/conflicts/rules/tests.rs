@@ -37,7 +37,9 @@ fn the_side_that_users_have_not_changed_yields() {
     for (case, origin, fork, copy_changed_at_ms, expected) in [
         ("the origin boots", origin(5, 30), RECOVERY, 25, "origin"),
         ("it boots beside a fresh copy", origin(5, 30), RECOVERY, 5, "origin"),
-        ("the backup lacks a change", origin(15, 30), RECOVERY, 5, "origin"),
+        ("the backup lacks a change", origin(15, 99_000), RECOVERY, 5, "origin"),
+        ("such a restore was abandoned", origin(15, 30), RECOVERY, 5, "copy"),
+        ("such a restore is in use", origin(15, 30), RECOVERY, 25, "origin"),
         ("it was cut off from users", origin(5, 0), RECOVERY, 25, "origin"),
         ("it kept running", origin(5, 0), RECOVERY, 5, "copy"),
         ("it has booted and served", origin(35, 30), RECOVERY, 5, "copy"),
@@ -106,6 +108,7 @@ prop_compose! {
         choice in prop::option::of(any_choice()),
         is_old in prop::bool::weighted(0.1),
         has_nodes in any::<bool>(),
+        now_ms in 10..2 * STARTING_MS,
         voters in 1..3_u32,
     ) -> Introduction {
         Introduction {
@@ -113,6 +116,7 @@ prop_compose! {
             origins: origins.into_iter().map(str::to_owned).collect(),
             standing: (!is_old).then(|| Standing { choice, ..Standing::default() }),
             has_quorum: true,
+            now_ms,
             forks,
             changed_at_ms,
             running_since_ms,
@@ -141,6 +145,16 @@ proptest! {
             let used = Introduction { changed_at_ms: Some(9), ..own.clone() };
             prop_assert!(matches!(loses(&used, rival), None | Some(Ground::Chosen)));
         }
+    }
+
+    #[test]
+    fn no_unchanged_copy_stops_a_serving_origin_with_newer_data(
+        fork in any_fork(),
+        newer_by_ms in 1..5_i64,
+        running_since_ms in 0..10_i64,
+    ) {
+        let own = origin(fork.state_at_ms + newer_by_ms, running_since_ms);
+        prop_assert_eq!(yielding(&own, &copy_of(&own, "copy", fork, 0)), "copy");
     }
 
     #[test]
