@@ -8,6 +8,9 @@
 //!                                          ◄──   introduction, proof over the nonce
 //!   introduction, proof over callee's time ──►   (only in a conflict, after a valid proof)
 //! ```
+//!
+//! A proof is a MAC under a secret that every backup contains. Unless the callee runs 0.1.0, the
+//! caller appends a second MAC under the Noise key, which a sealed backup does not reveal.
 
 mod choice;
 mod knowledge;
@@ -37,6 +40,7 @@ pub use self::search::{ConflictIo, ConflictSearch, Route, URL_QUESTIONS};
 use self::verdict::Verdict;
 use super::error::ReadError;
 use super::handle::Cluster;
+use super::secrets::sealing::unseal_noise_key;
 
 /// Maximum length of a question in bytes; one with the most origins has about 2,000.
 pub const QUESTION_BYTES_MAX: usize = 4096;
@@ -123,15 +127,14 @@ impl Cluster {
         let own = self.introduction();
         let is_recent = question.answered_at_ms.abs_diff(own.now_ms) <= CALL_VALID_MS;
         let context = call_context(&own.cluster_id, &question);
-        let caller =
-            question.caller.as_ref().filter(|caller| is_recent && self.is_proven(caller, &context));
-        match caller.and_then(|caller| decode(&caller.introduction)) {
+        let caller = question.caller.as_ref().filter(|_| is_recent);
+        match caller.and_then(|caller| self.verify_call(caller, &context)) {
             // Only an answer from a member's address proves that its sender is that member.
-            Some(other) if other.cluster_id == own.cluster_id => {
+            Some((other, _)) if other.cluster_id == own.cluster_id => {
                 self.inner.replica.conflicts.alert()
             }
-            Some(other) => {
-                self.note(other, Trust::Proven, question.at_url, String::new());
+            Some((other, trust)) => {
+                self.note(other, trust, question.at_url, String::new());
             }
             None => {}
         }
@@ -160,7 +163,8 @@ impl Cluster {
         let is_member = trust == Trust::Reached
             && matches!(place, Place::Member(_))
             && other.cluster_id == self.status().cluster_id;
-        let is_undisputed = other.is_undisputed || (other.standing.is_none() && other.has_quorum);
+        let runs_0_1 = other.standing.is_none();
+        let is_undisputed = other.is_undisputed || (runs_0_1 && other.has_quorum);
         let has_news = if is_member {
             self.with_knowledge(|knowledge, own| {
                 knowledge.merge(own, &other, Instant::now());
@@ -174,7 +178,8 @@ impl Cluster {
         };
         if has_news {
             let own = Introduction { rival: Bytes::new(), ..self.introduction() };
-            question.caller = Some(self.sign(&own, &context));
+            let signed = self.sign(&own, &context);
+            question.caller = Some(if runs_0_1 { signed } else { self.add_key_proof(signed) });
             io.ask(route, question.encode_to_vec()).await;
         }
         is_member.then_some(is_undisputed)
@@ -318,6 +323,31 @@ impl Cluster {
             introduction: introduction.into(),
             proof: proof.map_or_else(Bytes::new, |proof| proof.as_bytes().to_vec().into()),
         }
+    }
+
+    fn add_key_proof(&self, mut signed: Signed) -> Signed {
+        if let Some(key_proof) = self.key_proof(&signed.proof) {
+            signed.proof = [&signed.proof[..], &key_proof.as_bytes()[..]].concat().into();
+        }
+        signed
+    }
+
+    /// Returns the introduction of a caller that has at least a backup of this tailnet.
+    fn verify_call(&self, caller: &Signed, context: &[u8]) -> Option<(Introduction, Trust)> {
+        let (proof, key_proof) = caller.proof.split_at_checked(blake3::OUT_LEN)?;
+        if self.proof(&caller.introduction, context)? != *proof {
+            return None;
+        }
+        let has_key = self.key_proof(proof).is_some_and(|expected| expected == *key_proof);
+        let trust = if has_key { Trust::Proven } else { Trust::Unproven };
+        Some((decode(&caller.introduction)?, trust))
+    }
+
+    /// Returns the MAC of `proof` under the unsealed Noise key.
+    fn key_proof(&self, proof: &[u8]) -> Option<blake3::Hash> {
+        let noise_key = unseal_noise_key(&self.sealing_keys(), &self.state()).ok()??;
+        let key = blake3::derive_key("hydrascale introduction caller", noise_key.expose_bytes());
+        Some(blake3::keyed_hash(&key, proof))
     }
 
     fn is_proven(&self, signed: &Signed, context: &[u8]) -> bool {

@@ -16,13 +16,14 @@ const STARTING_MS: i64 = 15_000;
 /// Reason to believe an introduction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Trust {
-    /// It came from the address of a member, without a proof. It causes only a warning.
+    /// It came from the address of a member without a proof, or from a caller that has a backup but
+    /// has not proved that it has the Noise key. It causes only a warning.
     Unproven,
     /// It came from a place that the configuration names, without a proof.
     Configured,
-    /// Its sender has the tailnet's secret, which every backup contains.
+    /// It came from a caller that has the Noise key, which an unsealed backup reveals.
     Proven,
-    /// It is proven, and came from an address that this replica has dialled.
+    /// It came with a proof from an address that this replica has dialled.
     Reached,
 }
 

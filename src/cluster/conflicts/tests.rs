@@ -151,6 +151,27 @@ async fn an_origin_that_yields_at_its_start_does_not_stop_the_restore_later() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_stolen_backup_without_the_noise_key_does_not_stop_an_origin_that_boots() {
+    let mut world = World::recovered().await;
+    world.replace_keys_of_copy().await;
+    world.start("c2").await;
+    world.change("c2", "thief").await;
+    world.start("o1").await;
+    world.settle().await;
+    assert_eq!(world.serving(), ["c2", "o1"]);
+    assert_eq!(world.get("o1").conflict_count(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_with_new_keys_supersedes_an_origin_that_dials_it() {
+    let mut world = World::recovered().await;
+    world.replace_keys_of_copy().await;
+    world.start("c1").await;
+    world.start("o1").await;
+    assert_eq!(world.serving(), ["c1"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_empty_cluster_beside_old_backups_serves_only_after_it_is_kept() {
     let mut world = World::recovered().await;
     world.start("o1").await;
@@ -318,6 +339,21 @@ impl World {
             former_addrs: vec!["o1".to_owned(), "o2".to_owned()],
         });
         self.advance_clocks();
+    }
+
+    async fn replace_keys_of_copy(&mut self) {
+        let control = LocalControl::new(self.copy.now());
+        control.set_cluster_id("copy");
+        let tailnet = InitTailnet {
+            secret_pepper: vec![1; 32].into(),
+            noise_private_key: vec![0xee; 32].into(),
+            ..init()
+        };
+        control.handle(ReplicaId(1)).ok(tailnet).await;
+        control.join(ReplicaId(2)).await.unwrap();
+        control.set_addresses(&["c1", "c2"]);
+        control.set_lineage(replica(&self.copy, URL).lineage());
+        self.copy = control;
     }
 
     async fn start(&mut self, addr: &'static str) {
