@@ -172,6 +172,36 @@ async fn a_copy_with_new_keys_supersedes_an_origin_that_dials_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_choice_of_a_thief_is_not_repeated_as_advice() {
+    for has_noise_key in [true, false] {
+        let mut world = World::recovered().await;
+        world.start("o1").await;
+        world.settle().await;
+        world.recover();
+        if !has_noise_key {
+            world.replace_keys_of_copy().await;
+        }
+        world.start("c2").await;
+        world.get("c2").keep_cluster(None).await.unwrap();
+        world.settle().await;
+        let warning = world.get("o1").report().findings[0].to_string();
+        assert!(warning.contains("unverified claim"), "{warning}");
+        assert!(!warning.contains("cluster keep"), "{warning}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cluster_of_version_0_1_is_not_expected_to_follow_a_choice() {
+    let world = World::recovered().await;
+    let old = Introduction { standing: None, ..replica(&world.origin, URL).introduction() };
+    let copy = replica(&world.copy, URL);
+    copy.note(old, Trust::Reached, false, " at o1".to_owned());
+    copy.keep_cluster(None).await.unwrap();
+    let warning = copy.report().findings[0].to_string();
+    assert!(warning.contains("0.1.0, which ignores `cluster keep`"), "{warning}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_empty_cluster_beside_old_backups_serves_only_after_it_is_kept() {
     let mut world = World::recovered().await;
     world.start("o1").await;

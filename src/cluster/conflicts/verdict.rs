@@ -5,7 +5,7 @@ use hydrascale_proto::introduction::v1::{Concession, Ground, Introduction};
 use hydrascale_types::{Finding, FindingCode, Timestamp};
 
 use super::knowledge::{Knowledge, Sighting};
-use super::rules;
+use super::rules::{self, Trust};
 
 /// One finding for each conflicting cluster.
 #[derive(Default)]
@@ -78,26 +78,54 @@ fn conflict(own: &Introduction, sighting: &Sighting) -> Finding {
     };
     let parted_at_ms = rules::parted_at_ms(own, other);
     let problem = format!(
-        "another cluster, {id}, answers{at} and {activity} {}{relation}{}{}",
+        "another cluster, {id}, answers{at} and {activity} {}{relation}{}{}{}",
         own.server_url,
         unshared_changes("this", own, parted_at_ms),
-        unshared_changes("that", other, parted_at_ms)
+        unshared_changes("that", other, parted_at_ms),
+        unverified_claim(own, sighting).unwrap_or_default()
     );
     let finding = Finding::new(FindingCode::ClusterConflict, format!("cluster {id}"), problem);
-    if has_yielded {
-        return finding.with_remedy(
-            "list its changes with `cluster conflicts` there; then stop its replicas, move their \
-             data directories aside, and join their hosts to the cluster that serves",
-        );
-    }
-    match rules::choice_between(own, other) {
-        Some(choice) => finding.with_remedy(format!(
-            "cluster {0} was chosen; if the other one still serves, run `cluster keep {0}` on it, \
-             or stop its replicas",
-            choice.survivor
-        )),
+    match specific_remedy(own, sighting) {
+        Some(remedy) => finding.with_remedy(remedy),
         None => finding,
     }
+}
+
+/// Describes what the other cluster claims without evidence, as a part of a sentence.
+fn unverified_claim(own: &Introduction, sighting: &Sighting) -> Option<&'static str> {
+    let is_foreign_choice = rules::choice_between(own, &sighting.other)
+        .is_some_and(|choice| Some(choice) != rules::choice(own));
+    if sighting.trust == Trust::Unproven && sighting.at.is_empty() {
+        Some(
+            "; this is the unverified claim of a caller that has not proved that it has the Noise key",
+        )
+    } else if is_foreign_choice && sighting.trust != Trust::Reached {
+        Some("; it makes the unverified claim that an operator has chosen between the two")
+    } else {
+        None
+    }
+}
+
+fn specific_remedy(own: &Introduction, sighting: &Sighting) -> Option<String> {
+    let other = &sighting.other;
+    let remedy = if unverified_claim(own, sighting).is_some() {
+        "if that cluster is not yours, a backup may have been stolen: leave this cluster running, \
+         and close the peer ports to other hosts; if it is yours, compare the changes with \
+         `cluster conflicts`, and stop the replicas of the cluster that you do not need"
+    } else if rules::concession(other).is_some() {
+        "list its changes with `cluster conflicts` there; then stop its replicas, move their \
+         data directories aside, and join their hosts to the cluster that serves"
+    } else if other.standing.is_none() {
+        "that cluster runs version 0.1.0, which ignores `cluster keep`; compare the audit logs, \
+         and stop the replicas of the cluster that you do not need"
+    } else {
+        let survivor = &rules::choice_between(own, other)?.survivor;
+        return Some(format!(
+            "cluster {survivor} was chosen; if the other one still serves, run `cluster keep \
+             {survivor}` on it, or stop its replicas"
+        ));
+    };
+    Some(remedy.to_owned())
 }
 
 fn unshared_changes(which: &str, cluster: &Introduction, parted_at_ms: i64) -> String {

@@ -29,8 +29,9 @@ pub(super) async fn keep(
         return Ok(());
     }
     let done = format!(
-        "Cluster {id} is kept. Other clusters stop serving and keep their data; check this with \
-         `cluster status` in a few seconds"
+        "Cluster {id} is kept. Check with `cluster status` in a few seconds whether the other \
+         clusters have stopped serving. One that runs version 0.1.0 ignores this choice: stop its \
+         replicas"
     );
     let body = KeepCluster { cluster_id: Some(id) };
     context.api()?.send(KEEP_CLUSTER.call([]), &body).await?;
