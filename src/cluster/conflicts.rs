@@ -29,7 +29,7 @@ use bytes::Bytes;
 use hydrascale_config::ServerUrl;
 use hydrascale_proto::introduction::v1::{Introduction, Question, Signed, Standing};
 use hydrascale_raft::{Introducer, Lineage};
-use hydrascale_types::Finding;
+use hydrascale_types::{Finding, Timestamp};
 use parking_lot::Mutex;
 use prost::Message;
 use tokio::time::Instant;
@@ -94,6 +94,29 @@ impl Conflicts {
     /// Returns a warning for each conflicting cluster.
     pub(super) fn warnings(&self) -> Vec<Finding> {
         self.verdict.load().findings().cloned().collect()
+    }
+}
+
+/// Cluster to which a stopped replica has yielded.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Successor {
+    /// ID of that cluster.
+    pub cluster_id: String,
+    /// Time of the last state that both clusters had, if it is known.
+    pub parted_at: Option<Timestamp>,
+}
+
+impl Successor {
+    /// Reads the record that a replica of the cluster `own_id` has passed to [`ConflictIo::store`].
+    pub fn from_record(record: &[u8], own_id: &str) -> Option<Self> {
+        let own = decode(record).filter(|own| own.cluster_id == own_id)?;
+        let (at_ms, cluster_id) = if let Some(concession) = rules::concession(&own) {
+            (concession.parted_at_ms, concession.winner.clone())
+        } else {
+            let rival = decode(&own.rival)?;
+            (rules::parted_at_ms(&own, &rival), rival.cluster_id)
+        };
+        Some(Self { cluster_id, parted_at: (at_ms > 0).then(|| Timestamp::from_unix_ms(at_ms)) })
     }
 }
 

@@ -43,8 +43,8 @@ mod view;
 pub use self::attempt::Attempt;
 pub use self::audit::event::AuditEvent;
 pub use self::conflicts::{
-    ConflictIo, ConflictSearch, QUESTION_BYTES_MAX, Route, URL_QUESTIONS, anonymous_question,
-    read_introduction,
+    ConflictIo, ConflictSearch, QUESTION_BYTES_MAX, Route, Successor, URL_QUESTIONS,
+    anonymous_question, read_introduction,
 };
 pub use self::consensus::{BackupBytes, Consensus, MemberChange, SealingPlan};
 pub use self::error::{ProposeError, ReadError};

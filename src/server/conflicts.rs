@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::{BoxFuture, join, join_all};
 use hydrascale_cluster::{
-    Cluster, ConflictIo, ConflictSearch, Route, URL_QUESTIONS, anonymous_question,
+    Cluster, ConflictIo, ConflictSearch, Route, Successor, URL_QUESTIONS, anonymous_question,
     read_introduction,
 };
 use hydrascale_config::{Config, ServerUrl};
@@ -88,6 +88,11 @@ pub async fn check_no_live_cluster(
     found.max_by_key(|other| other.has_quorum).map_or(Ok(()), Err)
 }
 
+/// Returns the cluster to which the stopped replica of `cluster_id` in `data_dir` has yielded.
+pub fn read_successor(data_dir: &Path, cluster_id: &str) -> Option<Successor> {
+    Successor::from_record(&read_record(data_dir)?, cluster_id)
+}
+
 /// Loads the replica's record of conflicting clusters, and makes it answer questions.
 pub(super) fn prepare(config: &Config, replica: &Replica, cluster: &Cluster) -> ConflictSearch {
     let introducer = cluster.introducer(&config.server_url);
@@ -143,13 +148,7 @@ impl ConflictIo for Host {
     }
 
     fn load(&self) -> Option<Vec<u8>> {
-        match fs::read(self.data_dir.join(RECORD_FILE)) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                tracing::warn!(%error, "cannot read the record of conflicting clusters");
-                None
-            }
-            read => read.ok(),
-        }
+        read_record(&self.data_dir)
     }
 
     fn store(&self, record: Vec<u8>) -> BoxFuture<'_, io::Result<()>> {
@@ -169,6 +168,16 @@ fn is_local(ip: IpAddr) -> bool {
         socket.local_addr()
     });
     ip.is_loopback() || source.is_ok_and(|source| source.ip() == ip)
+}
+
+fn read_record(dir: &Path) -> Option<Vec<u8>> {
+    match fs::read(dir.join(RECORD_FILE)) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            tracing::warn!(%error, "cannot read the record of conflicting clusters");
+            None
+        }
+        read => read.ok(),
+    }
 }
 
 fn write_record(dir: &Path, record: &[u8]) -> io::Result<()> {

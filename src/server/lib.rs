@@ -41,7 +41,7 @@ pub use self::boot::headscale_data::decline_import;
 pub use self::boot::new_cluster::{check_init, check_move, check_providers};
 pub use self::boot::raft_config;
 pub use self::boot::{BootError, NewClusterRefused};
-pub use self::conflicts::{ClusterIsLive, check_no_live_cluster};
+pub use self::conflicts::{ClusterIsLive, check_no_live_cluster, read_successor};
 pub use self::error::ServeError;
 pub use self::listeners::capacity::raise_open_files_limit;
 use self::listeners::tls::ClientTls;

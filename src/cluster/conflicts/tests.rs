@@ -202,6 +202,22 @@ async fn a_cluster_of_version_0_1_is_not_expected_to_follow_a_choice() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_record_of_a_replica_that_has_yielded_names_its_successor() {
+    for has_quorum in [true, false] {
+        let mut world = World::recovered().await;
+        world.origin.set_available(has_quorum);
+        world.start("c1").await;
+        world.start("o1").await;
+        world.settle().await;
+        let record = world.hosts["o1"].load().unwrap();
+        let successor = Successor::from_record(&record, "origin").unwrap();
+        assert_eq!(successor.cluster_id, "copy");
+        assert_eq!(successor.parted_at, Some(Timestamp::from_unix_ms(1_000_000)));
+        assert_eq!(Successor::from_record(&record, "recovered"), None);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_empty_cluster_beside_old_backups_serves_only_after_it_is_kept() {
     let mut world = World::recovered().await;
     world.start("o1").await;

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use anyhow::bail;
 use clap::Args;
 use hydrascale_cli::{Context, Count, Value};
-use hydrascale_cluster::Machine;
 use hydrascale_cluster::backup::{SavedState, abandoned_changes, sealing_key_of};
+use hydrascale_cluster::{Machine, Successor};
 use hydrascale_raft::{
     Cause, ContactResult, Loss, LostMember, RecoverError, Recovered, ReplicaConfig, StateMachine,
     StateVersion, UnfinishedEntry,
 };
-use hydrascale_server::raft_config;
+use hydrascale_server::{raft_config, read_successor};
 use hydrascale_types::Timestamp;
 use tokio::task::spawn_blocking;
 
@@ -73,7 +73,8 @@ pub(super) async fn recover(
             spawn_blocking(move || SavedState::of_data_dir(&own, &own.data_dir)).await??.version
         } else {
             let loss = examined?;
-            context.out.note(&report(&loss, args.before_index));
+            let successor = read_successor(&raft.data_dir, &loss.cluster_id);
+            context.out.note(&report(&loss, args.before_index, successor.as_ref()));
             if let Some(first) = args.before_index {
                 list_abandoned(raft.clone(), first, context).await?;
             }
@@ -208,7 +209,7 @@ fn named(member: &LostMember) -> String {
     format!("replica {} ({}, {})", member.id, member.name, member.addr)
 }
 
-fn report(loss: &Loss, before: Option<u64>) -> String {
+fn report(loss: &Loss, before: Option<u64>, successor: Option<&Successor>) -> String {
     let mut lines = vec![format!("Replica {} of cluster {}", loss.replica, loss.cluster_id)];
     for other in &loss.others {
         let vote = if other.voter { "voter" } else { "non-voting" };
@@ -228,6 +229,7 @@ fn report(loss: &Loss, before: Option<u64>) -> String {
          {leader}",
         loss.applied_index, loss.committed_index, loss.last_index, loss.last_term,
     ));
+    lines.extend(successor.map(describe_successor));
     if let Some(index) = before {
         let last = loss.last_index;
         lines.push(format!(
@@ -242,13 +244,26 @@ fn report(loss: &Loss, before: Option<u64>) -> String {
              applied anyway"
         ));
     }
-    lines.push(format!(
-        "Possibly missing: changes after log index {}, made after {}, that other replicas \
-         acknowledged",
-        loss.last_index,
-        Timestamp::from_unix_ms(loss.last_change_ms),
-    ));
+    // The log of a cluster that has yielded still grows, so its last time would mislead.
+    if successor.is_none() {
+        lines.push(format!(
+            "Possibly missing: changes after log index {}, made after {}, that other replicas \
+             acknowledged",
+            loss.last_index,
+            Timestamp::from_unix_ms(loss.last_change_ms),
+        ));
+    }
     lines.join("\n")
+}
+
+fn describe_successor(successor: &Successor) -> String {
+    let since = successor.parted_at.map(|at| format!(" after {at}")).unwrap_or_default();
+    format!(
+        "WARNING: this replica has yielded to cluster {}, and lacks all changes made there{since}. \
+         Keys and nodes that were revoked there may work again. If you have a data directory or a \
+         backup of that cluster, recover or restore that instead",
+        successor.cluster_id
+    )
 }
 
 #[cfg(test)]
@@ -283,7 +298,7 @@ mod tests {
 
     #[test]
     fn the_report_names_what_may_be_missing() {
-        let text = report(&loss(silent()), None);
+        let text = report(&loss(silent()), None, None);
         for part in [
             "replica 5 (b, b:7443), voter: no answer (Connection refused)",
             "log ends at 12 (term 3); last leader: replica 5 in term 3",
@@ -292,6 +307,16 @@ mod tests {
         ] {
             assert!(text.contains(part), "{text}");
         }
+    }
+
+    #[test]
+    fn the_report_on_a_replica_that_has_yielded_names_the_newer_cluster() {
+        let parted_at = Some(Timestamp::from_unix_ms(60_000));
+        let successor = Successor { cluster_id: "newer".to_owned(), parted_at };
+        let text = report(&loss(silent()), None, Some(&successor));
+        assert!(text.contains("has yielded to cluster newer"), "{text}");
+        assert!(text.contains("made there after 1970-01-01T00:01:00Z"), "{text}");
+        assert!(!text.contains("Possibly missing"), "{text}");
     }
 
     #[test]
