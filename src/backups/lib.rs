@@ -21,4 +21,4 @@ pub use self::error::Error;
 pub use self::location::{Backup, Location, Newest};
 pub use self::name::Name;
 pub use self::secret::RecoverySecret;
-pub use self::writer::{BackupMetrics, Options, run};
+pub use self::writer::{BackupMetrics, Options, report_foreign_backups, run};

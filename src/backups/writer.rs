@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::catalog::Catalog;
 use crate::name::Owner;
 use crate::schedule::{Moment, Schedule};
-use crate::{Error, Location};
+use crate::{Error, Location, Name};
 
 /// Interval at which the schedule is evaluated, which needs no IO.
 const TICK: Duration = Duration::from_secs(1);
@@ -62,6 +62,8 @@ pub struct Options {
     pub replica_name: String,
     /// Pause between two verifications of the newest backup; by their duration if `None`.
     pub verify_interval: Option<Duration>,
+    /// True if replicas without data form a cluster although no operator has asked for one.
+    pub may_form_by_accident: bool,
 }
 
 /// Writes backups to the configured locations, independently of each other. Never returns.
@@ -89,6 +91,17 @@ pub async fn run(options: Option<&Options>, cluster: &Cluster, metrics: &BackupM
         start(directory, DIRECTORY_ALARM, metrics.directory_age.clone()),
         start(bucket, BUCKET_ALARM, metrics.bucket_age.clone()),
     );
+}
+
+/// Tells `cluster` if all these backups belong to other clusters. If it is new and empty, it then
+/// neither serves nor writes backups.
+pub fn report_foreign_backups(cluster: &Cluster, names: &[Name]) {
+    let own_id = cluster.status().cluster_id;
+    if names.iter().all(|name| name.cluster_id != own_id)
+        && let Some(newest) = names.iter().max_by_key(|name| name.taken_at)
+    {
+        cluster.note_backups_of(&newest.cluster_id);
+    }
 }
 
 #[derive(Clone)]
@@ -167,6 +180,11 @@ impl Writer<'_> {
             Target::Directory(path) => Location::directory(&path),
             Target::Bucket(config) => spawn_blocking(move || Location::bucket(&config)).await??,
         };
+        // The location may not have answered when the replica started.
+        if self.options.may_form_by_accident && self.cluster.is_new_and_empty() {
+            let names = location.list().await?;
+            report_foreign_backups(self.cluster, &names);
+        }
         let cluster_id = self.cluster.status().cluster_id;
         let owner = Owner::new(&self.options.replica_name, self.cluster.replica_id(), cluster_id);
         Ok(Catalog::new(location, owner, self.options.verify_interval))

@@ -4,6 +4,7 @@ use hydrascale_backups::{BackupMetrics, Options};
 use hydrascale_cluster::Cluster;
 use tokio::task::JoinSet;
 
+use super::conflicts::old_backups::may_form_by_accident;
 use super::reload::Reloader;
 
 /// Starts the task that creates backups while they are configured.
@@ -18,6 +19,7 @@ pub(super) fn spawn(
             config: config.backup.clone()?,
             replica_name: config.cluster.replica_name.clone(),
             verify_interval: config.cluster.verify_interval,
+            may_form_by_accident: may_form_by_accident(config),
         })
     });
     let cluster = cluster.clone();
