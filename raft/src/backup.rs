@@ -19,7 +19,7 @@ use std::io;
 
 pub use self::ancestor::Ancestor;
 pub use self::contact::ContactResult;
-pub use self::recover::stopped::{StateVersion, read_stopped, read_unapplied};
+pub use self::recover::stopped::{StateVersion, StoppedState, read_stopped, read_unapplied};
 pub use self::recover::{
     Loss, LostMember, RecoverError, Recovered, examine, is_recovery_interrupted, recover,
 };

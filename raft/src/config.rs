@@ -92,6 +92,9 @@ pub struct ReplicaConfig {
     pub spare: bool,
     /// Records a restore or a recovery as a rehearsal, which is not meant to replace its origin.
     pub is_drill: bool,
+    /// Lowest feature level of a restored or recovered cluster, to which the application may add
+    /// rows of a newer state. It must not exceed `levels`.
+    pub restored_level_min: u32,
     /// Settings of automatic repairs.
     pub repair: RepairConfig,
     /// Keys that seal the cluster's secrets; empty without a key file.
@@ -135,6 +138,7 @@ impl ReplicaConfig {
             non_voting: false,
             spare: false,
             is_drill: false,
+            restored_level_min: 0,
             repair: RepairConfig::default(),
             keyring: Keyring::default(),
             levels: FEATURE_LEVELS,

@@ -59,8 +59,8 @@ pub use hydrascale_machine::{
 
 pub use self::backup::{
     Ancestor, BackupError, BackupInfo, BackupStream, ContactResult, Loss, LostMember, RecoverError,
-    Recovered, RestoreError, Restored, StateVersion, examine, is_recovery_interrupted, read_backup,
-    read_stopped, read_unapplied, recover, restore,
+    Recovered, RestoreError, Restored, StateVersion, StoppedState, examine,
+    is_recovery_interrupted, read_backup, read_stopped, read_unapplied, recover, restore,
 };
 pub use self::cause::Cause;
 pub use self::config::{

@@ -163,6 +163,7 @@ async fn restore(args: RestoreArgs, context: &mut Context<'_, '_>) -> anyhow::Re
     raft.is_drill = args.drill.drill;
     let new_keys = args.new_keys.generate(&raft)?;
     let later = Box::pin(args.revocations.for_restore(&source, &config, &raft, context)).await?;
+    raft.restored_level_min = later.level;
     let machine = Arc::new(
         Machine::new().with_new_keys(new_keys.clone()).with_carry_over(later.carry_over.clone()),
     );

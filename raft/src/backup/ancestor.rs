@@ -18,10 +18,15 @@ pub struct Ancestor {
     pub via_drill: bool,
 }
 
-/// Decodes an origin row. Omits the copies that version 0.1.0 made, which may have been drills.
+/// Decodes an origin row.
 pub(super) fn decode(row: &[u8]) -> Result<Vec<Ancestor>, BackupError> {
     let origin = OriginRow::decode(row)
         .map_err(|error| BackupError::Unusable { reason: error.to_string() })?;
+    Ok(list(origin))
+}
+
+/// Omits the copies that version 0.1.0 made, which may have been drills.
+pub(super) fn list(origin: OriginRow) -> Vec<Ancestor> {
     let mut ancestors = Vec::new();
     let mut via_drill = false;
     for (cluster_id, fork) in origin.cluster_ids.into_iter().zip(origin.forks) {
@@ -33,5 +38,5 @@ pub(super) fn decode(row: &[u8]) -> Result<Vec<Ancestor>, BackupError> {
             via_drill,
         });
     }
-    Ok(ancestors)
+    ancestors
 }

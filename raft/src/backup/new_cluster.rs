@@ -69,7 +69,8 @@ pub(super) fn create(
     };
     writes.push(records.add_origin(origin, fork, super::member_addrs(&position)));
     // A backup may have a lower feature level than this version supports.
-    writes.extend(records.record_level(position.now_ms, config.levels.min));
+    let level = config.levels.min.max(config.restored_level_min);
+    writes.extend(records.record_level(position.now_ms, level));
     batch.write_rows(Table::Cluster, writes);
     load::load(&**engine, machine)?;
     let lost_ms = config.clock.now_ms().saturating_sub(position.now_ms);
@@ -112,7 +113,7 @@ fn first_entry(
     Ok((begin, old))
 }
 
-fn rows(engine: &dyn Read) -> Result<Vec<Row>, EngineError> {
+pub(super) fn rows(engine: &dyn Read) -> Result<Vec<Row>, EngineError> {
     let rows = engine.rows(Table::Cluster, KeyRange::all());
     rows.map(|row| row.map(|(key, value)| Row { key, value })).collect()
 }

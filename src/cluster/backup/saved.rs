@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use hydrascale_raft::{
     Ancestor, BackupError, RecoverError, ReplicaConfig, RowWrite, StateMachine, StateVersion,
-    read_backup, read_stopped,
+    StoppedState, read_backup, read_stopped,
 };
 use hydrascale_state::{RestoreReport, Undelete};
 use hydrascale_tailnets::{DecodedRow, Loader, Tailnets};
@@ -20,7 +20,8 @@ pub struct SavedState {
     pub version: StateVersion,
     /// The tailnets.
     pub tailnets: Arc<Tailnets>,
-    /// Empty for a data directory.
+    /// Feature level of the cluster.
+    pub level: u32,
     ancestors: Vec<Ancestor>,
 }
 
@@ -34,7 +35,12 @@ impl SavedState {
         let info = read_backup(input, |row| Ok(loader.push(DecodedRow::of(row))?))?;
         let version =
             StateVersion { cluster_id: info.cluster_id, index: info.index, now_ms: info.now_ms };
-        Ok(Self { version, tailnets: Arc::new(loader.finish()), ancestors: info.ancestors })
+        Ok(Self {
+            version,
+            tailnets: Arc::new(loader.finish()),
+            level: info.level,
+            ancestors: info.ancestors,
+        })
     }
 
     /// Reads the data directory of a stopped replica.
@@ -44,8 +50,8 @@ impl SavedState {
     pub fn of_data_dir(config: &ReplicaConfig, path: &Path) -> Result<Self, RecoverError> {
         let filled = Arc::new(Machine::new());
         let machine: Arc<dyn StateMachine> = filled.clone();
-        let version = read_stopped(config, path, &machine)?;
-        Ok(Self { version, tailnets: filled.tailnets(), ancestors: Vec::new() })
+        let StoppedState { version, level, ancestors } = read_stopped(config, path, &machine)?;
+        Ok(Self { version, tailnets: filled.tailnets(), level, ancestors })
     }
 
     /// Returns true if this cluster took over all of `older`, with its keys, and is not a drill.

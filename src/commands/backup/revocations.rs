@@ -36,6 +36,8 @@ pub(crate) struct RevocationArgs {
 /// Revocations that are known beyond the older state.
 pub(crate) struct Revocations {
     pub(crate) carry_over: Option<Arc<CarryOver>>,
+    /// Feature level that the rows of the newer state require.
+    pub(crate) level: u32,
     older_at: Timestamp,
     newer_at: Timestamp,
 }
@@ -97,13 +99,21 @@ impl RevocationArgs {
         }
         let older_at = Timestamp::from_unix_ms(search.older.now_ms);
         let Some((name, newer)) = search.newest else {
-            return Ok(Revocations { carry_over: None, older_at, newer_at: older_at });
+            return Ok(Revocations { carry_over: None, level: 0, older_at, newer_at: older_at });
         };
-        context.out.note(&format!("carrying over the revocations in {name}"));
+        let level = newer.level;
+        ensure!(
+            level <= search.raft.levels.max,
+            "the revocations in {name} need feature level {level}; remove \
+             cluster.feature_level_max, or use --ignore-revocations"
+        );
+        context
+            .out
+            .note(&format!("carrying over the revocations in {name} (feature level {level})"));
         let newer_at = newer.changed_at();
         let carry_over =
             CarryOver::new(newer, self.undelete.clone().unwrap_or_default(), clock::now());
-        Ok(Revocations { carry_over: Some(Arc::new(carry_over)), older_at, newer_at })
+        Ok(Revocations { carry_over: Some(Arc::new(carry_over)), level, older_at, newer_at })
     }
 }
 

@@ -118,7 +118,7 @@ fn kept_version(loss: Loss, before: Option<u64>) -> StateVersion {
 }
 
 async fn finish(
-    raft: ReplicaConfig,
+    mut raft: ReplicaConfig,
     before: Option<u64>,
     keys: NewKeysArgs,
     later: Option<Revocations>,
@@ -126,6 +126,7 @@ async fn finish(
 ) -> anyhow::Result<()> {
     let dir = raft.data_dir.display().to_string();
     let new_keys = keys.generate(&raft)?;
+    raft.restored_level_min = later.as_ref().map_or(0, |found| found.level);
     let carry_over = later.as_ref().and_then(|found| found.carry_over.clone());
     let machine =
         Arc::new(Machine::new().with_new_keys(new_keys.clone()).with_carry_over(carry_over));

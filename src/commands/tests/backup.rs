@@ -1,5 +1,7 @@
 //! Backup of a replica with its own store, restore of the backup, and recovery of the store.
 
+mod revocations;
+
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs;

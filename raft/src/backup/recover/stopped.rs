@@ -8,10 +8,12 @@ use hydrascale_proto::raft::v1::proposal::Body;
 use openraft::EntryPayload;
 
 use super::{RecoverError, copy_state, open_machine, read_identity};
-use crate::backup::new_cluster::NewClusterError;
+use crate::backup::ancestor::{self, Ancestor};
+use crate::backup::new_cluster::{NewClusterError, rows};
 use crate::log::engine::Read;
 use crate::log::load::{self, Position};
 use crate::log::log_store::log_behind;
+use crate::log::records::ClusterRecords;
 use crate::log::storage;
 use crate::log::type_config::Command;
 use crate::trust::identity::DataDir;
@@ -31,6 +33,17 @@ pub struct StateVersion {
     pub now_ms: i64,
 }
 
+/// Description of the state in a data directory.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoppedState {
+    /// Cluster and log position.
+    pub version: StateVersion,
+    /// Feature level of the cluster.
+    pub level: u32,
+    /// Clusters from which this one descends, the nearest first.
+    pub ancestors: Vec<Ancestor>,
+}
+
 /// Loads the data directory at `path` into `machine`. If the end of its log cannot be applied, the
 /// result is the state that the replica had applied. Blocks on the disk.
 ///
@@ -40,14 +53,18 @@ pub fn read_stopped(
     config: &ReplicaConfig,
     path: &Path,
     machine: &Arc<dyn StateMachine>,
-) -> Result<StateVersion, RecoverError> {
+) -> Result<StoppedState, RecoverError> {
     let stored = DataDir::new(path).identity().map_err(RecoverError::identity)?;
     let cluster_id = stored.ok_or_else(|| RecoverError::no_replica(path))?.cluster_id;
     let old = storage::open_stopped(path, &cluster_id, config.levels)
         .map_err(|error| RecoverError::opening(path, error))?;
-    let position = read_state(config, path, &*old, machine)
+    let (position, records) = read_state(config, path, &*old, machine)
         .map_err(|error| RecoverError::failed(path, error))?;
-    Ok(StateVersion { cluster_id, index: position.index(), now_ms: position.now_ms })
+    Ok(StoppedState {
+        version: StateVersion { cluster_id, index: position.index(), now_ms: position.now_ms },
+        level: records.level(),
+        ancestors: ancestor::list(records.origin().clone()),
+    })
 }
 
 /// Passes the commands that the stopped replica of `config` has not applied to `visit`, each with
@@ -86,7 +103,7 @@ fn read_state(
     path: &Path,
     old: &dyn Read,
     machine: &Arc<dyn StateMachine>,
-) -> Result<Position, NewClusterError> {
+) -> Result<(Position, ClusterRecords), NewClusterError> {
     let applied = Position::read(old)?;
     if log_behind(old, applied.applied).next().is_some() {
         let scratch = DataDir::new(path.join(SCRATCH_DIR));
@@ -101,7 +118,7 @@ fn read_state(
         }
     }
     load::load(old, &**machine)?;
-    Ok(applied)
+    Ok((applied, ClusterRecords::load(rows(old)?)?))
 }
 
 fn replay(
@@ -110,10 +127,10 @@ fn replay(
     old: &dyn Read,
     before: Option<u64>,
     machine: &Arc<dyn StateMachine>,
-) -> Result<Position, NewClusterError> {
+) -> Result<(Position, ClusterRecords), NewClusterError> {
     scratch.create()?;
     let engine = storage::create(scratch.path())?;
     copy_state(old, &*engine)?;
     open_machine(config, scratch, &engine, Arc::clone(machine))?.replay(old, before)?;
-    Ok(Position::read(&*engine)?)
+    Ok((Position::read(&*engine)?, ClusterRecords::load(rows(&*engine)?)?))
 }

@@ -24,7 +24,7 @@ pub(super) struct Search<'a> {
     pub(super) older: &'a StateVersion,
     /// The older state itself, if it is loaded. Its secrets identify related clusters.
     backup: Option<&'a SavedState>,
-    raft: &'a ReplicaConfig,
+    pub(super) raft: &'a ReplicaConfig,
     /// Whether any related cluster counts, because the operator has named it.
     pub(super) accepts_successors: bool,
     /// Best state so far, with its path or URL.

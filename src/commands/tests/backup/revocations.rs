@@ -1,0 +1,58 @@
+//! Restores beside a newer state that has another feature level, other keys or another history.
+
+use super::*;
+
+fn path(dir: &TempDir, name: &str) -> String {
+    dir.path().join(name).display().to_string()
+}
+
+/// Restores `file` into the data directory `target`, and returns the exit code and all output.
+fn restore(dir: &TempDir, file: &str, target: &str, flags: &[&str]) -> (u8, String) {
+    let [source, data_dir] = [file, target].map(|name| path(dir, name));
+    let mut words = vec!["backup", "restore", source.as_str(), "--data-dir", data_dir.as_str()];
+    words.extend_from_slice(flags);
+    let (code, out, err) = call_apart(dir.path(), &words);
+    (code, format!("{out}{err}"))
+}
+
+fn read(dir: &TempDir, name: &str) -> SavedState {
+    let config = ReplicaConfig::new(dir.path().join(name), "new", String::new());
+    SavedState::of_data_dir(&config, &config.data_dir).unwrap()
+}
+
+/// Starts the replica in `name`, finalizes its upgrade, applies `ops`, and writes `NAME.backup`.
+async fn change(dir: &TempDir, name: &str, ops: Vec<Op>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let addr = listener.local_addr().unwrap().to_string();
+    let mut config = ReplicaConfig::new(dir.path().join(name), "new", addr);
+    config.timing_multiplier = TIMING_MULTIPLIER;
+    config.keyring =
+        Keyring::new(SealingKeys::read(&dir.path().join(KEY_FILE)).unwrap_or_default());
+    let machine = Arc::new(Machine::new());
+    let replica = Replica::start(config, listener, machine.clone()).await.unwrap();
+    let cluster = Cluster::new(Arc::new(replica.clone()), machine, ReplicaId(replica.id().0), 2);
+    replica.read_index().await.unwrap();
+    cluster.finalize_upgrade().await.unwrap();
+    for operation in ops {
+        cluster.ok(operation).await;
+    }
+    let chunks: Vec<_> = replica.backup().unwrap().map(Result::unwrap).collect().await;
+    replica.shutdown().await;
+    fs::write(path(dir, &format!("{name}.backup")), chunks.concat()).unwrap();
+}
+
+#[tokio::test]
+async fn rows_of_a_higher_feature_level_are_not_restored_at_the_level_of_the_backup() {
+    let dir = TempDir::new().unwrap();
+    fs::write(path(&dir, "first"), include_bytes!("../testdata/releases/0.1.0/backup")).unwrap();
+    assert_eq!(restore(&dir, "first", "upgraded", &[]).0, 0);
+    assert_eq!(read(&dir, "upgraded").level, 4);
+    change(&dir, "upgraded", vec![op::create_user("eve")]).await;
+
+    for (newer, target) in [("upgraded", "a"), ("upgraded.backup", "b")] {
+        let (code, text) =
+            restore(&dir, "first", target, &["--revocations-from", &path(&dir, newer)]);
+        assert_eq!(code, 0, "{text}");
+        assert_eq!(read(&dir, target).level, 5);
+    }
+}
