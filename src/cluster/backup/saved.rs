@@ -4,15 +4,16 @@ use std::io::Read;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
+use bytes::Bytes;
 use hydrascale_raft::{
-    Ancestor, BackupError, RecoverError, ReplicaConfig, RowWrite, StateMachine, StateVersion,
-    StoppedState, read_backup, read_stopped,
+    Ancestor, BackupError, RecoverError, ReplicaConfig, RowWrite, SealingKeys, StateMachine,
+    StateVersion, StoppedState, read_backup, read_stopped,
 };
 use hydrascale_state::{RestoreReport, Undelete};
 use hydrascale_tailnets::{DecodedRow, Loader, Tailnets};
 use hydrascale_types::Timestamp;
 
-use crate::Machine;
+use crate::{Machine, unseal_noise_key};
 
 /// State of all tailnets in a backup or in a data directory.
 pub struct SavedState {
@@ -55,13 +56,30 @@ impl SavedState {
     }
 
     /// Returns true if this cluster took over all of `older`, with its keys, and is not a drill.
-    pub fn continues(&self, older: &Self) -> bool {
-        self.tailnets.first().noise_private_key() == older.tailnets.first().noise_private_key()
+    pub fn continues(&self, older: &Self, keys: &SealingKeys) -> bool {
+        self.shares_noise_key(older, keys)
             && self.ancestors.iter().any(|ancestor| {
                 ancestor.cluster_id == older.version.cluster_id
                     && ancestor.state_at_ms >= older.version.now_ms
                     && !ancestor.via_drill
             })
+    }
+
+    /// Returns true if both states are known to encrypt their secrets under the same key.
+    pub fn shares_noise_key(&self, other: &Self, keys: &SealingKeys) -> bool {
+        let unseal = |saved: &Self| unseal_noise_key(keys, saved.tailnets.first()).ok().flatten();
+        self.version.cluster_id == other.version.cluster_id
+            || self.tailnets.first().noise_private_key()
+                == other.tailnets.first().noise_private_key()
+            || unseal(self)
+                .zip(unseal(other))
+                .is_some_and(|(own, theirs)| own.expose_bytes() == theirs.expose_bytes())
+    }
+
+    /// Takes the Noise key of `other`, and discards the secrets that the former key encrypted.
+    pub fn adopt_noise_key(&mut self, other: &Self, now: Timestamp) {
+        let sealed = other.tailnets.first().noise_private_key().unwrap_or_default();
+        Arc::make_mut(&mut self.tailnets).replace_noise_key(&Bytes::copy_from_slice(sealed), now);
     }
 
     /// Returns the time of the last change.

@@ -18,6 +18,9 @@ use hydrascale_types::Timestamp;
 use self::search::{Search, backup_locations, data_dirs_near};
 use super::Source;
 
+const LOST_SECRETS: &str = "so webhooks and identity token keys are not kept, and the users in \
+    `oidc grace list` must log in within 24 hours; restart the clients that used that cluster";
+
 #[derive(Debug, Args)]
 pub(crate) struct RevocationArgs {
     /// Keep the revocations of this newer backup, s3:// URL, backup directory or stopped replica's
@@ -98,7 +101,7 @@ impl RevocationArgs {
             search.follow_successors(context);
         }
         let older_at = Timestamp::from_unix_ms(search.older.now_ms);
-        let Some((name, newer)) = search.newest else {
+        let Some((name, mut newer)) = search.newest else {
             return Ok(Revocations { carry_over: None, level: 0, older_at, newer_at: older_at });
         };
         let level = newer.level;
@@ -110,6 +113,12 @@ impl RevocationArgs {
         context
             .out
             .note(&format!("carrying over the revocations in {name} (feature level {level})"));
+        if let Some(backup) = search.backup
+            && !newer.shares_noise_key(backup, &search.raft.keyring.keys())
+        {
+            newer.adopt_noise_key(backup, clock::now());
+            context.out.note(&format!("warning: {name} has other keys, {LOST_SECRETS}"));
+        }
         let newer_at = newer.changed_at();
         let carry_over =
             CarryOver::new(newer, self.undelete.clone().unwrap_or_default(), clock::now());

@@ -23,7 +23,7 @@ const LOCATION_TIMEOUT: Duration = Duration::from_secs(120);
 pub(super) struct Search<'a> {
     pub(super) older: &'a StateVersion,
     /// The older state itself, if it is loaded. Its secrets identify related clusters.
-    backup: Option<&'a SavedState>,
+    pub(super) backup: Option<&'a SavedState>,
     pub(super) raft: &'a ReplicaConfig,
     /// Whether any related cluster counts, because the operator has named it.
     pub(super) accepts_successors: bool,
@@ -147,7 +147,8 @@ impl<'a> Search<'a> {
             }
             let best = self.newest.as_ref().map(|(_, newest)| newest).or(self.backup);
             if best.is_some_and(|known| {
-                known.version.cluster_id == state.version.cluster_id || state.continues(known)
+                known.version.cluster_id == state.version.cluster_id
+                    || state.continues(known, &self.raft.keyring.keys())
             }) {
                 self.newest = Some((name, state));
             } else {

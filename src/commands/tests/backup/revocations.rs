@@ -1,5 +1,7 @@
 //! Restores beside a newer state that has another feature level, other keys or another history.
 
+use hydrascale_proto::state::v1;
+
 use super::*;
 
 fn path(dir: &TempDir, name: &str) -> String {
@@ -55,4 +57,32 @@ async fn rows_of_a_higher_feature_level_are_not_restored_at_the_level_of_the_bac
         assert_eq!(code, 0, "{text}");
         assert_eq!(read(&dir, target).level, 5);
     }
+}
+
+/// Writes the backup `first`, restores it into `rekeyed` without its sealing key, applies `ops`,
+/// and puts that key back.
+async fn lose_and_find_the_sealing_key(dir: &TempDir, ops: Vec<Op>) {
+    let [lost, configured] = ["lost.key", KEY_FILE].map(|name| dir.path().join(name));
+    let (bytes, _) = backup_of(dir, sealed_tailnet(&lost).1).await;
+    fs::write(path(dir, "first"), bytes).unwrap();
+    SealingKeys::add_to_file(&configured).unwrap();
+    assert_eq!(restore(dir, "first", "rekeyed", &["--generate-new-keys"]).0, 0);
+    change(dir, "rekeyed", ops).await;
+    fs::rename(lost, configured).unwrap();
+}
+
+#[tokio::test]
+async fn secrets_under_another_noise_key_are_not_carried_over() {
+    let dir = TempDir::new().unwrap();
+    let key = Some(v1::TokenKey {
+        id: "id".into(),
+        public_jwk: "{}".into(),
+        encrypted_private_key: "key".into(),
+    });
+    let ops = vec![v1::InitTokenKey { key }.into(), DeleteApiKey { key_id: 1 }.into()];
+    lose_and_find_the_sealing_key(&dir, ops).await;
+
+    let (code, text) = restore(&dir, "first", "a", &["--revocations-from", &path(&dir, "rekeyed")]);
+    assert!(code == 0 && text.contains("has other keys") && text.contains("0 API keys"), "{text}");
+    assert!(read(&dir, "a").tailnets.first().token_keys().is_none());
 }
