@@ -3,6 +3,7 @@
 //! [`hydrascale_raft`] defines the format; this module interprets the rows.
 
 mod abandoned;
+mod branch;
 mod file;
 mod saved;
 mod tailnet;
@@ -21,6 +22,7 @@ use serde::Serialize;
 pub use hydrascale_state::Undelete;
 
 pub use self::abandoned::abandoned_changes;
+pub use self::branch::Branch;
 pub use self::file::AtomicFile;
 pub use self::saved::{CarryOver, SavedState};
 

@@ -23,7 +23,7 @@ pub struct SavedState {
     pub tailnets: Arc<Tailnets>,
     /// Feature level of the cluster.
     pub level: u32,
-    ancestors: Vec<Ancestor>,
+    pub(super) ancestors: Vec<Ancestor>,
 }
 
 impl SavedState {

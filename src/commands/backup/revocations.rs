@@ -1,8 +1,9 @@
 //! Keeps later revocations in force when a new cluster starts from an older state.
 
+mod choice;
 mod search;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
@@ -15,7 +16,7 @@ use hydrascale_net::clock;
 use hydrascale_raft::{Replica, ReplicaConfig, StateVersion};
 use hydrascale_types::Timestamp;
 
-use self::search::{Search, backup_locations, data_dirs_near};
+use self::search::{Found, Search, backup_locations, data_dirs_near};
 use super::Source;
 
 const LOST_SECRETS: &str = "so webhooks and identity token keys are not kept, and the users in \
@@ -42,6 +43,7 @@ pub(crate) struct Revocations {
     /// Feature level that the rows of the newer state require.
     pub(crate) level: u32,
     older_at: Timestamp,
+    /// Time up to which all revocations are known once they are carried over.
     newer_at: Timestamp,
 }
 
@@ -82,26 +84,47 @@ impl RevocationArgs {
         self.find(Search::new(version, None, raft), backup_locations(config), context).await
     }
 
+    /// Visits all places, and returns the state whose revocations are carried over.
+    async fn choose(
+        &self,
+        search: &mut Search<'_>,
+        mut places: Vec<PathBuf>,
+        context: &mut Context<'_, '_>,
+    ) -> anyhow::Result<Option<Found>> {
+        if self.ignore_revocations {
+            return Ok(None);
+        }
+        let mut chosen = None;
+        if let Some(path) = &self.revocations_from {
+            let flag = || format!("--revocations-from {}", path.display());
+            Box::pin(search.visit(path, context)).await.with_context(flag)?;
+            chosen = Some(search.take_named().with_context(flag)?);
+        }
+        places.sort();
+        places.dedup();
+        for place in places {
+            if let Err(error) = Box::pin(search.visit(&place, context)).await {
+                search::warn_unreadable(&place.display().to_string(), &error, context);
+            }
+        }
+        if chosen.is_none() {
+            chosen = search.take_successor();
+            search.check_unambiguous(chosen.as_ref())?;
+        }
+        Ok(chosen)
+    }
+
     async fn find(
         &self,
         mut search: Search<'_>,
-        mut places: Vec<PathBuf>,
+        places: Vec<PathBuf>,
         context: &mut Context<'_, '_>,
     ) -> anyhow::Result<Revocations> {
-        if let Some(path) = &self.revocations_from {
-            require_newer(&mut search, path, context).await?;
-        } else if !self.ignore_revocations {
-            places.sort();
-            places.dedup();
-            for place in places {
-                if let Err(error) = Box::pin(search.visit(&place, context)).await {
-                    search::warn_unreadable(&place.display().to_string(), &error, context);
-                }
-            }
-            search.follow_successors(context);
-        }
-        let older_at = Timestamp::from_unix_ms(search.older.now_ms);
-        let Some((name, mut newer)) = search.newest else {
+        let chosen = self.choose(&mut search, places, context).await?;
+        let forked_at = search.report_branches(chosen.as_ref(), context);
+        let until_fork = |time: Timestamp| forked_at.map_or(time, |fork| fork.min(time));
+        let older_at = until_fork(Timestamp::from_unix_ms(search.older.now_ms));
+        let Some(Found { name, state: mut newer }) = chosen else {
             return Ok(Revocations { carry_over: None, level: 0, older_at, newer_at: older_at });
         };
         let level = newer.level;
@@ -119,29 +142,11 @@ impl RevocationArgs {
             newer.adopt_noise_key(backup, clock::now());
             context.out.note(&format!("warning: {name} has other keys, {LOST_SECRETS}"));
         }
-        let newer_at = newer.changed_at();
+        let newer_at = until_fork(newer.changed_at());
         let carry_over =
             CarryOver::new(newer, self.undelete.clone().unwrap_or_default(), clock::now());
         Ok(Revocations { carry_over: Some(Arc::new(carry_over)), level, older_at, newer_at })
     }
-}
-
-async fn require_newer(
-    search: &mut Search<'_>,
-    path: &Path,
-    context: &mut Context<'_, '_>,
-) -> anyhow::Result<()> {
-    search.accepts_successors = true;
-    let flag = format!("--revocations-from {}", path.display());
-    Box::pin(search.visit(path, context)).await.with_context(|| flag.clone())?;
-    ensure!(
-        search.newest.is_some(),
-        "{flag} has no state that follows log index {} of cluster {}; name a newer backup or data \
-         directory, or omit the flag",
-        search.older.index,
-        search.older.cluster_id,
-    );
-    Ok(())
 }
 
 impl Revocations {

@@ -1,5 +1,6 @@
-//! Search for the newest state of a cluster in backups and data directories.
+//! Search for the newest states of a cluster and its relatives in backups and data directories.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
@@ -25,12 +26,15 @@ pub(super) struct Search<'a> {
     /// The older state itself, if it is loaded. Its secrets identify related clusters.
     pub(super) backup: Option<&'a SavedState>,
     pub(super) raft: &'a ReplicaConfig,
-    /// Whether any related cluster counts, because the operator has named it.
-    pub(super) accepts_successors: bool,
-    /// Best state so far, with its path or URL.
-    pub(super) newest: Option<(String, SavedState)>,
-    /// Later states of other clusters with the same tailnets.
-    related: Vec<(String, SavedState)>,
+    /// Newest state of each cluster with the same tailnets, by cluster ID.
+    pub(super) found: BTreeMap<String, Found>,
+}
+
+/// State that a search has found.
+pub(super) struct Found {
+    /// Path or URL.
+    pub(super) name: String,
+    pub(super) state: SavedState,
 }
 
 impl<'a> Search<'a> {
@@ -39,7 +43,7 @@ impl<'a> Search<'a> {
         backup: Option<&'a SavedState>,
         raft: &'a ReplicaConfig,
     ) -> Self {
-        Self { older, backup, raft, accepts_successors: false, newest: None, related: Vec::new() }
+        Self { older, backup, raft, found: BTreeMap::new() }
     }
 
     /// Considers a data directory, a backup, or the backups in a directory or bucket prefix.
@@ -128,46 +132,17 @@ impl<'a> Search<'a> {
         let is_related = self.backup.map_or(is_same_cluster, |backup| {
             backup.tailnets.first().is_same_tailnet(state.tailnets.first())
         });
-        if !is_related || !self.is_newest(&state.version) {
-            return;
-        }
-        if is_same_cluster || self.accepts_successors {
-            self.newest = Some((name, state));
-        } else {
-            self.related.push((name, state));
-        }
-    }
-
-    /// Moves on to the clusters that continue the newest state, and warns about other related ones.
-    pub(super) fn follow_successors(&mut self, context: &mut Context<'_, '_>) {
-        self.related.sort_by_key(|(_, state)| state.version.now_ms);
-        for (name, state) in std::mem::take(&mut self.related) {
-            if !self.is_newest(&state.version) {
-                continue;
-            }
-            let best = self.newest.as_ref().map(|(_, newest)| newest).or(self.backup);
-            if best.is_some_and(|known| {
-                known.version.cluster_id == state.version.cluster_id
-                    || state.continues(known, &self.raft.keyring.keys())
-            }) {
-                self.newest = Some((name, state));
-            } else {
-                context.out.note(&format!(
-                    "warning: {name} has later changes, from the related cluster {}; unless that \
-                     was a drill, restore with `--revocations-from {name}`",
-                    state.version.cluster_id
-                ));
-            }
+        if is_related && self.is_newest(&state.version) {
+            self.found.insert(state.version.cluster_id.clone(), Found { name, state });
         }
     }
 
     /// Within one cluster the log decides, because clocks can be wrong.
     fn is_newest(&self, version: &StateVersion) -> bool {
-        let best = self.newest.as_ref().map_or(self.older, |(_, state)| &state.version);
-        if version.cluster_id == best.cluster_id {
-            version.index > best.index
-        } else {
-            version.now_ms > best.now_ms
+        match self.found.get(&version.cluster_id) {
+            Some(known) => version.index > known.state.version.index,
+            None if version.cluster_id == self.older.cluster_id => version.index > self.older.index,
+            None => self.backup.is_some(),
         }
     }
 }

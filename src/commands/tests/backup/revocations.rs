@@ -86,3 +86,57 @@ async fn secrets_under_another_noise_key_are_not_carried_over() {
     assert!(code == 0 && text.contains("has other keys") && text.contains("0 API keys"), "{text}");
     assert!(read(&dir, "a").tailnets.first().token_keys().is_none());
 }
+
+fn audited(action: &str, operation: impl Into<Op>) -> Op {
+    let entry = Some(v1::AuditEntry {
+        actor: "ann".to_owned(),
+        action: action.to_owned(),
+        target: "key 1".to_owned(),
+        ..v1::AuditEntry::default()
+    });
+    let command = Some(Box::new(v1::Command { op: Some(operation.into()) }));
+    Op::Audited(Box::new(v1::Audited { command, entry, ..v1::Audited::default() }))
+}
+
+#[tokio::test]
+async fn a_restore_that_advises_a_flag_can_be_repeated_with_it() {
+    let dir = TempDir::new().unwrap();
+    let revocation = audited("api_key.delete", DeleteApiKey { key_id: 1 });
+    lose_and_find_the_sealing_key(&dir, vec![revocation]).await;
+
+    let newer = path(&dir, "rekeyed.backup");
+    let (code, text) = restore(&dir, "first", "a", &[]);
+    assert!(code == 1 && text.contains(&format!("--revocations-from {newer}")), "{text}");
+    let (code, text) = restore(&dir, "first", "a", &["--revocations-from", &newer]);
+    assert!(code == 0 && text.contains("0 API keys"), "{text}");
+}
+
+#[tokio::test]
+async fn revocations_on_another_branch_are_not_dropped_silently() {
+    let dir = TempDir::new().unwrap();
+    let (bytes, _) = backup(&dir).await;
+    let since_fork = format!("Revocations after {} may", check(&bytes[..]).unwrap().changed_at);
+    fs::write(path(&dir, "first"), bytes).unwrap();
+    assert_eq!(restore(&dir, "first", "copy", &[]).0, 0);
+    change(&dir, "old", vec![audited("api_key.delete", DeleteApiKey { key_id: 1 })]).await;
+    change(&dir, "copy", vec![audited("auth_key.delete", DeletePreAuthKey { key_id: 1 })]).await;
+
+    for (own, other, missing) in [
+        ("copy.backup", "old.backup", "api_key.delete key 1, by ann"),
+        ("old.backup", "copy.backup", "auth_key.delete key 1, by ann"),
+    ] {
+        let target = format!("from-{own}");
+        // A merge would undo the backup's own revocation.
+        let (code, text) = restore(&dir, own, &target, &["--revocations-from", &path(&dir, other)]);
+        assert!(code == 1 && text.contains(missing), "{text}");
+
+        let from_own = format!("--revocations-from={}", path(&dir, own));
+        for (code, text) in [
+            restore(&dir, own, &target, &[]),
+            restore(&dir, "first", &format!("with-{own}"), &[&from_own]),
+        ] {
+            assert!(code == 0 && text.contains(other) && text.contains(missing), "{text}");
+            assert!(text.contains(&since_fork), "{text}");
+        }
+    }
+}
