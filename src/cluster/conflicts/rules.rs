@@ -32,8 +32,9 @@ pub(super) fn must_yield(own: &Introduction, other: &Introduction, trust: Trust)
     let ground = loses(own, other)?;
     let is_believed = match (trust, ground) {
         (Trust::Reached, _) => true,
-        // A stolen backup must not be enough to stop a running cluster from anywhere.
-        (Trust::Proven, Ground::Superseded) => !has_outlived(own, other),
+        // A stolen backup must not be enough to stop a running cluster from anywhere, and a caller
+        // can date its restore into any past outage.
+        (Trust::Proven, Ground::Superseded) => is_starting(own) && !has_outlived(own, other),
         (Trust::Proven, Ground::Unused) => !has_changed_since(own, parted_at_ms(own, other)),
         (Trust::Configured, _) => is_empty(own),
         (Trust::Proven, Ground::Chosen | Ground::Backups) | (Trust::Unproven, _) => false,

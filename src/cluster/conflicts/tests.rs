@@ -218,6 +218,22 @@ async fn the_record_of_a_replica_that_has_yielded_names_its_successor() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_caller_that_dates_its_restore_into_an_outage_stops_no_serving_origin() {
+    let mut world = World::recovered().await;
+    world.start("o1").await;
+    world.settle().await;
+    world.start("c2").await;
+    world.change("c2", "thief").await;
+    world.settle().await;
+    assert_eq!(world.serving(), ["c2", "o1"]);
+
+    // The origin does believe a copy at an address that it knows.
+    world.start("c1").await;
+    world.settle().await;
+    assert_eq!(world.serving(), ["c1", "c2"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_empty_cluster_beside_old_backups_serves_only_after_it_is_kept() {
     let mut world = World::recovered().await;
     world.start("o1").await;

@@ -158,11 +158,12 @@ proptest! {
     }
 
     #[test]
-    fn no_caller_stops_an_origin_that_ran_at_every_fork(
+    fn no_caller_stops_an_origin_that_is_serving(
         thief in any_cluster("b", vec!["a", "x", "y"]),
         changed_at_ms in 1..10_i64,
+        since_ms in 0..10_i64,
     ) {
-        let own = Introduction { cluster_id: "a".to_owned(), ..origin(changed_at_ms, 0) };
+        let own = Introduction { cluster_id: "a".to_owned(), ..origin(changed_at_ms, since_ms) };
         for trust in [Trust::Unproven, Trust::Configured, Trust::Proven] {
             prop_assert_eq!(must_yield(&own, &thief, trust), None);
         }
