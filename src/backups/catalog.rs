@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use hydrascale_cluster::Alarm;
 use hydrascale_cluster::backup::Contents;
+use hydrascale_cluster::{Alarm, Cluster};
 use hydrascale_raft::BackupError;
 use hydrascale_runtime::chain;
 use hydrascale_types::FindingCode;
@@ -37,6 +37,8 @@ pub(crate) struct Catalog {
     /// Objects whose name and size the current recovery secret does not authenticate.
     mismatched: BTreeSet<Name>,
     deletion: Option<Damage>,
+    /// Good backups with changes that the cluster has lost.
+    ahead: BTreeSet<Name>,
 }
 
 struct Verified {
@@ -71,6 +73,7 @@ impl Catalog {
             damaged: BTreeMap::new(),
             mismatched: BTreeSet::new(),
             deletion: None,
+            ahead: BTreeSet::new(),
         }
     }
 
@@ -94,16 +97,35 @@ impl Catalog {
         Ok((stored, result?.contents))
     }
 
-    /// Deletes the good backups that no generation needs. Damaged ones neither count nor are
-    /// deleted: they may only need another recovery secret.
-    pub(crate) async fn prune(&mut self, interval: Duration, keep: usize) -> Result<(), Error> {
+    /// Lists the location, and returns all good backups.
+    pub(crate) async fn verify_all(&mut self) -> Result<BTreeSet<Name>, Error> {
         let mut good = BTreeSet::new();
         for name in self.refresh().await? {
             if self.verify(&name, PAUSE_MAX).await?.is_some() {
                 good.insert(name);
             }
         }
-        for name in expired(&good, interval, keep) {
+        Ok(good)
+    }
+
+    /// Records which of the verified backups have changes that the cluster has lost.
+    pub(crate) async fn compare_with(&mut self, cluster: &Cluster) {
+        for (name, Verified { contents, .. }) in &self.good {
+            // This replica may only lag behind the one that wrote the backup.
+            if !self.ahead.contains(name)
+                && contents.is_ahead_of(&cluster.state())
+                && cluster.linearizable().await.is_ok_and(|state| contents.is_ahead_of(&state))
+            {
+                self.ahead.insert(name.clone());
+            }
+        }
+    }
+
+    /// Deletes the good backups that no generation needs. Damaged ones neither count nor are
+    /// deleted: they may only need another recovery secret.
+    pub(crate) async fn prune(&mut self, interval: Duration, keep: usize) -> Result<(), Error> {
+        let good = self.verify_all().await?;
+        for name in expired(&(&good - &self.ahead), interval, keep) {
             self.location.delete(&name).await?;
         }
         Ok(())
@@ -111,6 +133,14 @@ impl Catalog {
 
     /// Returns the alarm for the most serious problem of the stored backups.
     pub(crate) fn alarm(&self) -> Option<Alarm> {
+        if let Some(name) = self.ahead.last() {
+            let problem = format!(
+                "{} has changes that this cluster lacks, so its disks were reverted; revoked keys \
+                 and nodes may work again",
+                self.location.address(name),
+            );
+            return Some(Alarm::new(FindingCode::ClusterBehindBackup, &problem));
+        }
         let alarm = |problem: &str| Alarm::new(FindingCode::BackupDamaged, problem);
         if let Some(name) = self.mismatched.last() {
             let problem = format!(
@@ -145,6 +175,7 @@ impl Catalog {
         self.check_deletion(&listing);
         self.good.retain(|name, _| listing.get(name) == self.listing.get(name));
         self.damaged.retain(|name, _| listing.get(name) == self.listing.get(name));
+        self.ahead.retain(|name| listing.contains_key(name));
         self.listing = listing;
         Ok(self.listing.keys().rev().cloned().collect())
     }

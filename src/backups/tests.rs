@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use hydrascale_cluster::testing::{Start as _, Tailnet};
 use hydrascale_types::{ReplicaId, Timestamp};
 use object_store::memory::InMemory;
 use tempfile::TempDir;
@@ -160,6 +161,21 @@ async fn an_emptied_bucket_warns_but_pruning_by_another_replica_does_not() {
     assert!(catalog.newest().await.unwrap().is_none());
     add(&catalog, 3).await;
     assert!(warning(&mut catalog).await.unwrap().contains(&format!("{second} was deleted")));
+}
+
+#[tokio::test]
+async fn a_reverted_cluster_warns_about_its_newer_backups_and_keeps_them() {
+    let dir = TempDir::new().unwrap();
+    let (mut catalog, bucket) = in_bucket(&dir);
+    let names = [add(&catalog, 1).await, add(&catalog, 2).await, add(&catalog, 3).await];
+    let (reverted, _control) = Tailnet::builder().start().await;
+    catalog.verify_all().await.unwrap();
+    catalog.compare_with(&reverted).await;
+    catalog.prune(DAY, 1).await.unwrap();
+    for name in names.iter().rev() {
+        assert!(warning(&mut catalog).await.unwrap().contains(&format!("{name} has changes")));
+        bucket.delete(name).await.unwrap();
+    }
 }
 
 pub(crate) fn owner() -> Owner {

@@ -195,6 +195,7 @@ impl Writer<'_> {
         let mut turns = 0;
         loop {
             let newest = catalog.newest().await?;
+            catalog.compare_with(self.cluster).await;
             schedule.observe(newest, &self.moment());
             if !self.is_due(schedule) {
                 return Ok(());
@@ -206,6 +207,8 @@ impl Writer<'_> {
             turns += 1;
         }
         self.write(catalog, schedule).await?;
+        catalog.verify_all().await?;
+        catalog.compare_with(self.cluster).await;
         catalog.prune(self.options.config.interval, self.options.config.keep).await
     }
 

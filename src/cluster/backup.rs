@@ -11,6 +11,7 @@ pub(crate) mod trigger;
 
 use std::io::{self, Read};
 
+use bytes::Bytes;
 use hydrascale_raft::{
     Ancestor, BackupError, BackupInfo, KeyId, MachineError, read_backup, sealed_under,
 };
@@ -66,12 +67,16 @@ pub struct Contents {
     pub api_keys: usize,
     /// Number of policy versions.
     pub policy_versions: usize,
+    /// ID and hash of the newest audit record of the first tailnet, which identifies the history of the backup.
+    #[serde(skip)]
+    pub last_record: Option<(u64, Bytes)>,
 }
 
 impl Contents {
     /// Summarizes a backup from its header `info` and its rows, loaded into `tailnets`.
     pub fn new(info: BackupInfo, tailnets: &Tailnets) -> Self {
         let sum = |count: fn(&State) -> usize| tailnets.iter().map(|tailnet| count(tailnet)).sum();
+        let last_record = tailnets.first().audit_log().before(u64::MAX).next();
         let replicas = info.replicas.into_iter();
         Self {
             cluster_id: info.cluster_id,
@@ -91,7 +96,18 @@ impl Contents {
             pre_auth_keys: sum(|state| state.pre_auth_keys().count()),
             api_keys: sum(|state| state.api_keys().count()),
             policy_versions: sum(|state| state.policy_versions().count()),
+            last_record: last_record.map(|record| (record.id, record.hash.clone())),
         }
+    }
+
+    /// Returns true if the backup has a change that `state`, the first tailnet of the same cluster,
+    /// has never had. Log indexes cannot show this, because a reverted cluster uses them again.
+    pub fn is_ahead_of(&self, state: &State) -> bool {
+        self.last_record.as_ref().is_some_and(|(id, hash)| {
+            // A later record means that retention has deleted this one.
+            let found = state.audit_log().after(id.saturating_sub(1)).next();
+            found.is_none_or(|record| record.id == *id && record.hash != *hash)
+        })
     }
 }
 

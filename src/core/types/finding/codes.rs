@@ -139,9 +139,12 @@ codes! {
     SealingOutdated = "sealing_outdated", Warning, "run `cluster rotate-sealing-key`";
     /// A scheduled backup has failed.
     BackupFailed = "backup_failed", Warning, "check the backup directory or bucket";
-    /// A damaged or forged backup was found within the last day.
+    /// A backup is damaged, forged or deleted, or does not match the recovery secret.
     BackupDamaged = "backup_damaged", Warning,
         "check the storage and the recovery secret; `backup list` shows the usable backups";
+    /// A backup has changes that the cluster lacks, because all its disks were reverted.
+    ClusterBehindBackup = "cluster_behind_backup", Warning,
+        "restore that backup or repeat its revocations; then archive it elsewhere";
 
     // Configuration
     /// A key that must be equal on all replicas has different values.
