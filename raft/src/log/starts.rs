@@ -186,6 +186,11 @@ impl Starts {
         self.seen.lock().by_replica.get(&replica).copied()
     }
 
+    /// Returns the replicas whose progress is known.
+    pub(crate) fn seen_replicas(&self) -> BTreeSet<u64> {
+        self.seen.lock().by_replica.keys().copied().collect()
+    }
+
     /// Records the progress of another replica. A later start replaces the known one only if
     /// `continues` returns true for the known one. Returns false if the progress is not accepted.
     pub(crate) fn observe(

@@ -148,7 +148,7 @@ impl Guard {
         if self.removed_replicas.load().contains(&from) {
             return Err(Refusal::Removed { replica: from });
         }
-        let continued = checked.filter(|_| !self.is_connected(from));
+        let continued = checked.filter(|_| !self.may_be_running(from));
         if self.incarnations.admit(from, progress, continued) {
             return Ok(());
         }
@@ -158,20 +158,26 @@ impl Guard {
         Err(Refusal::OtherStart)
     }
 
-    /// Returns true if the accepted start of `replica` still has a connection. The copy of an idle
-    /// replica lacks nothing, so only this keeps it from taking the place of the original.
-    fn is_connected(&self, replica: u64) -> bool {
+    /// Returns true if the accepted start of `replica` has a connection, or may be about to open
+    /// its first. The copy of an idle replica lacks nothing, so only this keeps it from taking the
+    /// place of the original.
+    fn may_be_running(&self, replica: u64) -> bool {
         let accepted = self.incarnations.seen(replica);
-        self.last_admitted.lock().get(&replica).is_some_and(|last| {
-            last.connection.strong_count() > 0
-                && accepted.is_some_and(|known| known.is_same_start(last.start))
-        })
+        match self.last_admitted.lock().get(&replica) {
+            Some(last) => {
+                last.connection.strong_count() > 0
+                    && accepted.is_some_and(|known| known.is_same_start(last.start))
+            }
+            None => self.incarnations.may_reconnect(replica),
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fatal_slot::FatalSlot;
+    use crate::log::starts::Starts;
 
     const LEVELS: Levels = Levels { min: 1, max: 2 };
 
@@ -242,6 +248,22 @@ mod tests {
     }
 
     #[test]
+    fn an_exact_copy_that_calls_a_restarted_replica_first_does_not_displace_the_original() {
+        let original = "5.1.10".parse().unwrap();
+        let starts = Starts::default();
+        starts.observe(2, original, |_| true);
+        let incarnations = Incarnations::new(1, Arc::new(starts), FatalSlot::new());
+        let guard = Guard { incarnations, ..guard(&[]) };
+        let progress = "6.2.20".parse().unwrap();
+        let sent = Envelope { progress, checked: Some(original), ..envelope() };
+        assert_eq!(guard.check_history(&sent), Err(Refusal::OtherStart));
+        guard.incarnations.note_failed_call(2, Some(original));
+        assert_eq!(guard.check_history(&sent), Err(Refusal::OtherStart));
+        guard.incarnations.note_failed_call(2, None);
+        assert_eq!(guard.check_history(&sent), Ok(()), "a replica that has moved is refused");
+    }
+
+    #[test]
     fn a_removed_replica_is_told_so() {
         let guard = guard(&[2]);
         let name = PeerName::new("c", 2);
@@ -256,7 +278,7 @@ mod tests {
             PeerName::new("c", 1),
             removed_replicas,
             AddressBook::default(),
-            Incarnations::new(1, Arc::default(), crate::fatal_slot::FatalSlot::new()),
+            Incarnations::new(1, Arc::default(), FatalSlot::new()),
             Arc::default(),
             LEVELS,
         )

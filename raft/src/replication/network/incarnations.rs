@@ -12,6 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use hydrascale_runtime::chain;
 use parking_lot::Mutex;
@@ -20,7 +21,11 @@ use super::Envelope;
 use super::disputes::Disputes;
 use crate::fatal_slot::FatalSlot;
 use crate::log::starts::{Progress, Starts};
+use crate::timing::{is_within, now};
 use crate::{Fatal, ReplicaId};
+
+/// Time within which running replicas connect to one that has restarted, also over a long link.
+const RECONNECT_WITHIN: Duration = Duration::from_secs(10);
 
 /// Progress of this replica and of the others. Clones share it.
 #[derive(Clone, Debug)]
@@ -39,6 +44,9 @@ struct Inner {
     checked: Mutex<BTreeMap<u64, Progress>>,
     /// Replicas whose last message came from a start that was not accepted.
     rejected: Mutex<BTreeSet<u64>>,
+    started_at: Instant,
+    /// Replicas that an earlier start has seen, and that no call has found missing or restarted.
+    presumed_running: Mutex<BTreeSet<u64>>,
 }
 
 impl Incarnations {
@@ -47,6 +55,8 @@ impl Incarnations {
     pub(crate) fn new(own: u64, starts: Arc<Starts>, fatal: FatalSlot) -> Self {
         Self(Arc::new(Inner {
             own,
+            started_at: now(),
+            presumed_running: Mutex::new(starts.seen_replicas()),
             starts,
             fatal,
             went_back: AtomicBool::new(false),
@@ -189,6 +199,21 @@ impl Incarnations {
             // A request of `cluster recover` says nothing about the directory.
             0 => is_accepted,
             _ => self.note(from, is_accepted),
+        }
+    }
+
+    /// Returns true if the accepted start of `replica` may be running, and has had no time to
+    /// connect to this start.
+    pub(crate) fn may_reconnect(&self, replica: u64) -> bool {
+        is_within(Some(self.0.started_at), RECONNECT_WITHIN)
+            && self.0.presumed_running.lock().contains(&replica)
+    }
+
+    /// Records a failed call to `replica`, with the progress of the process that responded, if any.
+    pub(crate) fn note_failed_call(&self, replica: u64, responder: Option<Progress>) {
+        let starts = responder.zip(self.seen(replica));
+        if !starts.is_some_and(|(responder, accepted)| responder.is_same_start(accepted)) {
+            self.0.presumed_running.lock().remove(&replica);
         }
     }
 

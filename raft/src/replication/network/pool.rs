@@ -357,6 +357,7 @@ impl ConnectionPool {
     pub(crate) fn classify_error(&self, target: u64, status: &Status) -> CallError {
         let seen = progress_in(status.metadata(), SEEN);
         let incarnations = &self.0.incarnations;
+        incarnations.note_failed_call(target, progress_in(status.metadata(), PROGRESS));
         let agrees = incarnations.check_refusal(target, seen, Refusal::is_other_start(status));
         if Refusal::is_removed(status) && self.believes_removal() {
             self.0.fatal.report(Fatal::Removed);
