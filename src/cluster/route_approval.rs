@@ -1,20 +1,23 @@
 //! Route approval task of the leader: approves advertised routes that the policy in force approves
 //! automatically (`autoApprovers`), and withdraws the routes that app connectors have learned for
-//! applications which they no longer serve.
+//! applications which they no longer serve. After a rollback of the policy, it also withdraws the
+//! routes that only the reverted versions approved.
 //!
 //! It compares states and not events: it proposes the approval of every advertised route that the
 //! policy approves and that is not approved yet, whatever happened before. If the state refuses a
 //! proposal because of a concurrent change, that change triggers a new comparison.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use hydrascale_policy::Permissions;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_raft::LEVEL_0_2;
 use hydrascale_runtime::timers::ticks;
-use hydrascale_state::{AUDIT_WITHDRAWAL_ACTION, Node, NodeChange, State};
+use hydrascale_state::{AUDIT_APPROVAL_ACTION, AUDIT_WITHDRAWAL_ACTION, Node, NodeChange, State};
 use hydrascale_types::NodeId;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::task::JoinSet;
@@ -93,7 +96,7 @@ impl RouteApprover {
     async fn approve(&mut self) {
         if self.permissions.is_none() {
             let state = self.cluster.state();
-            self.due = state.nodes_offering_routes().map(|node| node.id).collect();
+            self.due = candidates(&state).map(|node| node.id).collect();
             self.permissions = Some(automatic_approvals(&self.cluster, &state).await);
         }
         loop {
@@ -101,7 +104,7 @@ impl RouteApprover {
             if proposals.is_empty() {
                 return;
             }
-            let proposed = proposals.into_iter().map(|(id, op)| propose(&self.cluster, id, op));
+            let proposed = proposals.into_iter().map(|update| propose(&self.cluster, update));
             let failed: Vec<Option<NodeId>> = join_all(proposed).await;
             if failed.iter().any(Option::is_some) {
                 self.due.extend(failed.into_iter().flatten());
@@ -110,9 +113,13 @@ impl RouteApprover {
         }
     }
 
-    async fn next_proposals(&mut self) -> Vec<(NodeId, Op)> {
+    async fn next_proposals(&mut self) -> Vec<RouteUpdate> {
         let state = self.cluster.state();
         let mut proposals = Vec::new();
+        if self.due.is_empty() {
+            return proposals;
+        }
+        let level = self.cluster.status().feature_level;
         while proposals.len() < IN_FLIGHT_MAX
             && let Some(id) = self.due.pop_first()
         {
@@ -120,8 +127,8 @@ impl RouteApprover {
             let proposal = state
                 .node(id)
                 .zip(permissions)
-                .and_then(|(node, permissions)| next_command(&state, permissions, node));
-            proposals.extend(proposal.map(|op| (id, op)));
+                .and_then(|(node, permissions)| next_update(&state, permissions, node, level));
+            proposals.extend(proposal);
             // One node can read the whole policy, and thousands can be due.
             tokio::task::coop::consume_budget().await;
         }
@@ -144,42 +151,100 @@ async fn automatic_approvals(cluster: &Cluster, state: &State) -> Permissions {
     })
 }
 
-/// Returns the next command for a node. A learned route is remembered before it is approved.
-fn next_command(state: &State, permissions: &Permissions, node: &Node) -> Option<Op> {
-    let learned = permissions.learned_routes_update(state, node);
-    let approval = || missing_approval(state, permissions, node).map(Op::ApproveRoutes);
-    learned.map(Op::SetLearnedRoutes).or_else(approval)
+/// Command that brings the routes of a node in line with the policy.
+pub(crate) struct RouteUpdate {
+    node: NodeId,
+    pub(crate) op: Op,
+    /// Audit record, if the command has one.
+    pub(crate) event: Option<AuditEvent>,
 }
 
-/// Returns the approval still missing for a node.
-fn missing_approval(
+/// Returns the nodes that can need an update. After a rollback that is any node, because an approval
+/// outlasts the advertisement of its route.
+pub(crate) fn candidates(state: &State) -> Box<dyn Iterator<Item = &Arc<Node>> + '_> {
+    match state.policy().and_then(|policy| policy.restores) {
+        Some(_) => Box::new(state.nodes()),
+        None => Box::new(state.nodes_offering_routes()),
+    }
+}
+
+/// Returns the next update of a node. A learned route is remembered before it is approved.
+pub(crate) fn next_update(
+    state: &State,
+    permissions: &Permissions,
+    node: &Node,
+    level: Option<u32>,
+) -> Option<RouteUpdate> {
+    let is_0_2 = level >= Some(LEVEL_0_2);
+    let (op, action) = match permissions.learned_routes_update(state, node) {
+        Some(learned) => {
+            let action = (!learned.withdrawn.is_empty()).then_some(AUDIT_WITHDRAWAL_ACTION);
+            (Op::SetLearnedRoutes(learned), action)
+        }
+        None => {
+            let approval =
+                pb::ApproveRoutes { revertible: is_0_2, ..due_approval(state, permissions, node)? };
+            let action = if approval.routes.is_empty() {
+                AUDIT_WITHDRAWAL_ACTION
+            } else {
+                AUDIT_APPROVAL_ACTION
+            };
+            (Op::ApproveRoutes(approval), is_0_2.then_some(action))
+        }
+    };
+    let mut target = format!("node {}", node.id);
+    if is_0_2 {
+        target += &format!(" ({}), policy version {}", node.given_name, permissions.version());
+    }
+    let event = action.map(|action| AuditEvent {
+        actor: "policy".to_owned(),
+        source: None,
+        action: action.to_owned(),
+        target,
+    });
+    Some(RouteUpdate { node: node.id, op, event })
+}
+
+/// Returns the command that withdraws the reverted approvals of a node, or else adds the missing ones.
+fn due_approval(
     state: &State,
     permissions: &Permissions,
     node: &Node,
 ) -> Option<pb::ApproveRoutes> {
-    let routes = permissions.open_routes(state, node);
-    (!routes.is_empty()).then(|| pb::ApproveRoutes {
+    let withdrawn = reverted_routes(state, permissions, node);
+    let routes =
+        if withdrawn.is_empty() { permissions.open_routes(state, node) } else { Vec::new() };
+    (!routes.is_empty() || !withdrawn.is_empty()).then(|| pb::ApproveRoutes {
         node_id: node.id.0,
         routes: routes.iter().map(ToString::to_string).collect(),
         policy_version: permissions.version(),
         user_id: node.user_id.map(|id| id.0),
         tags: node.tags.clone(),
+        withdrawn,
+        revertible: false,
     })
 }
 
-/// Proposes a command for a node; returns the node if the proposal must be retried.
-async fn propose(cluster: &Cluster, id: NodeId, op: Op) -> Option<NodeId> {
-    let is_approval = matches!(op, Op::ApproveRoutes(_));
-    let result = if matches!(&op, Op::SetLearnedRoutes(learned) if !learned.withdrawn.is_empty()) {
-        let event = AuditEvent {
-            actor: "policy".to_owned(),
-            source: None,
-            action: AUDIT_WITHDRAWAL_ACTION.to_owned(),
-            target: format!("node {id}"),
-        };
-        cluster.propose_audited(op, event).await
-    } else {
-        cluster.propose(op).await
+/// Returns the routes of a node whose automatic approval the policy in force has rolled back.
+fn reverted_routes(state: &State, permissions: &Permissions, node: &Node) -> Vec<String> {
+    let rollback = state
+        .policy()
+        .filter(|policy| policy.restores.is_some() && policy.version != node.routes_set_under);
+    let Some(policy) = rollback else { return Vec::new() };
+    let outdated = permissions.outdated_approvals(state, node).into_iter();
+    outdated
+        .filter(|(_, version)| policy.reverts(*version))
+        .map(|(route, _)| route.to_string())
+        .collect()
+}
+
+/// Proposes an update; returns its node if the proposal must be retried.
+async fn propose(cluster: &Cluster, update: RouteUpdate) -> Option<NodeId> {
+    let RouteUpdate { node: id, op, event } = update;
+    let is_approval = matches!(&op, Op::ApproveRoutes(approval) if !approval.routes.is_empty());
+    let result = match event {
+        Some(event) => cluster.propose_audited(op, event).await,
+        None => cluster.propose(op).await,
     };
     match result {
         Ok(_) if is_approval => {
@@ -187,7 +252,7 @@ async fn propose(cluster: &Cluster, id: NodeId, op: Op) -> Option<NodeId> {
             None
         }
         Ok(_) => {
-            tracing::debug!(node.id = id.0, "learned routes updated");
+            tracing::debug!(node.id = id.0, "routes updated by the policy");
             None
         }
         Err(ProposeError::Refused(refusal)) => {

@@ -286,6 +286,10 @@ impl Draw<'_> {
             policy_version: policy.version,
             user_id: node.user_id.map(|id| id.0),
             tags: node.tags.clone(),
+            withdrawn: Vec::from_iter(
+                node.approved_routes.first().filter(|_| self.chance(20)).map(ToString::to_string),
+            ),
+            revertible: self.chance(50),
         })
     }
 

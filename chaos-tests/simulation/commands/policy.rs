@@ -38,6 +38,7 @@ impl Draw<'_> {
             author: self.text(&["socket", "ada"]),
             replaces: self.maybe(50, || self.state.current_policy_version()),
             comment: "reviewed".to_owned(),
+            restores: self.maybe(10, || self.state.current_policy_version().saturating_sub(1)),
         })
     }
 

@@ -20,6 +20,7 @@ use hydrascale_api_types::policy::{
 use hydrascale_api_types::{NoBody, hujson_format};
 use hydrascale_cluster::{ProposeError, attach_references, retired_tag_warnings};
 use hydrascale_config::PolicyMode;
+use hydrascale_machine::LEVEL_0_2;
 use hydrascale_policy::CheckedPolicy;
 use hydrascale_proto::state::v1::{RefusalCode, SetPolicy};
 use hydrascale_state::{POLICY_BYTES_MAX, Part, PolicyVersion, State};
@@ -174,9 +175,8 @@ async fn replace(call: Call, _: Path<0>, body: RawBody<PolicyRequest>) -> ApiRes
     let state = call.state_for([]);
     let author = author(body.author.as_deref(), call.caller());
     let comment = checked_text(body.comment, "body.comment")?;
-    let (policy, warnings) =
-        set_policy(&call, state, call.headers().get(IF_MATCH), body.policy, author, comment)
-            .await?;
+    let draft = SetPolicy { text: body.policy, author, comment, ..SetPolicy::default() };
+    let (policy, warnings) = set_policy(&call, state, call.headers().get(IF_MATCH), draft).await?;
     Ok(with_etag(&policy, warnings))
 }
 
@@ -188,8 +188,9 @@ async fn roll_back(call: Call, _: Path<0>, body: RawBody<RollbackRequest>) -> Ap
     let text = old.text.clone();
     let comment = format!("Return to version {}", old.version);
     let author = author(body.author.as_deref(), call.caller());
-    let (policy, warnings) =
-        set_policy(&call, state, call.headers().get(IF_MATCH), text, author, comment).await?;
+    let restores = (call.status().feature_level >= Some(LEVEL_0_2)).then_some(old.version);
+    let draft = SetPolicy { text, author, comment, restores, ..SetPolicy::default() };
+    let (policy, warnings) = set_policy(&call, state, call.headers().get(IF_MATCH), draft).await?;
     Ok(with_etag(&policy, warnings))
 }
 
@@ -198,9 +199,7 @@ pub(crate) async fn set_policy(
     call: &Call,
     state: Arc<State>,
     if_match: Option<&HeaderValue>,
-    text: String,
-    author: String,
-    comment: String,
+    draft: SetPolicy,
 ) -> ApiResult<(Arc<PolicyVersion>, Vec<String>)> {
     if call.policy_mode() != PolicyMode::Database {
         let detail = "update is disabled for modes other than 'database': the policy comes from \
@@ -214,9 +213,9 @@ pub(crate) async fn set_policy(
     let current = Arc::clone(&state);
     let replaces = run_blocking(move || expected_version(condition, &current)).await??;
     let known = dependent_warnings(call, &state).await;
-    let (text, checked) = validate(call, state, text).await?;
+    let (text, checked) = validate(call, state, draft.text).await?;
     let mut warnings = checked.warnings.lines();
-    let op = SetPolicy { text, comment, author, replaces, references: None };
+    let op = SetPolicy { text, replaces, ..draft };
     let done =
         call.propose(attach_references(op, checked.references)).await.map_err(if_match_error)?;
     let state = call.newest_state();

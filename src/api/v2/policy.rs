@@ -12,6 +12,7 @@ use hydrascale_api_types::{File, NoBody};
 use hydrascale_policy::{
     PolicyError, Translation, hidden_characters, is_yaml, to_json, with_tests,
 };
+use hydrascale_proto::state::v1::SetPolicy;
 use hydrascale_state::State;
 
 use crate::blocking::run_blocking;
@@ -54,8 +55,13 @@ async fn set(call: Call, _: Path<1>, body: RawBody<File>) -> ApiResult<Response>
     let text = read_text(body).await?;
     let author = policy::author(None, call.caller());
     let wants_details = call.params()?.flag("details")?;
-    let (stored, warnings) =
-        policy::set_policy(&call, state, if_match, text, author, String::new()).await?;
+    let (stored, warnings) = policy::set_policy(
+        &call,
+        state,
+        if_match,
+        SetPolicy { text, author, ..SetPolicy::default() },
+    )
+    .await?;
     if wants_details {
         return run_blocking(move || details(&stored.text, warnings)).await;
     }

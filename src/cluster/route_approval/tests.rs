@@ -17,7 +17,7 @@ const POLICY: &str = r#"{
 struct Approver {
     cluster: Cluster,
     log: LocalControl,
-    changes: broadcast::Receiver<std::sync::Arc<Applied>>,
+    changes: broadcast::Receiver<Arc<Applied>>,
     tasks: JoinSet<()>,
 }
 
@@ -163,4 +163,30 @@ async fn the_routes_of_an_offline_connector_are_withdrawn_with_the_last_applicat
     let state = approver.cluster.state();
     let record = state.audit_log().before(u64::MAX).next().unwrap();
     assert_eq!(record.entry.as_ref().unwrap().action, AUDIT_WITHDRAWAL_ACTION);
+}
+
+#[tokio::test]
+async fn a_rollback_withdraws_only_what_the_reverted_policy_approved() {
+    let narrow = r#"{"autoApprovers": {"routes": {"10.1.0.0/16": ["alice@"]}}}"#;
+    let mut approver = Approver::new().await;
+    approver.cluster.finalize_upgrade().await.unwrap();
+    approver.policy(narrow).await;
+    let office = approver.router(1, r#"["10.2.0.0/16"]"#).await;
+    approver.set_routes(office, &["10.2.0.0/16"]).await;
+    approver.policy(POLICY).await;
+    let laptop = approver.router(2, r#"["10.1.0.0/24","10.2.0.0/24"]"#).await;
+    approver.wait_for(laptop, &["10.1.0.0/24", "10.2.0.0/24"]).await;
+
+    // Setting the old text first does not prevent the rollback.
+    approver.policy(narrow).await;
+    let rollback =
+        pb::SetPolicy { text: narrow.to_owned(), restores: Some(1), ..Default::default() };
+    approver.cluster.ok(rollback).await;
+    approver.wait_for(laptop, &["10.1.0.0/24"]).await;
+    assert_eq!(approver.approved(office), ["10.2.0.0/16"]);
+    let state = approver.cluster.state();
+    let entries = state.audit_log().after(0).filter_map(|record| record.entry.as_ref());
+    let actions =
+        entries.filter(|entry| entry.actor == "policy").map(|entry| entry.action.as_str());
+    assert_eq!(Vec::from_iter(actions), ["node.approve_routes", "node.withdraw_routes"]);
 }

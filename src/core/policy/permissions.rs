@@ -229,6 +229,21 @@ impl Permissions {
         approved_routes(state, &self.document, &self.users, self.owner_of(node), &open)
     }
 
+    /// Returns the routes of a node that an earlier policy has approved automatically, and that
+    /// this one would not approve, sorted and with the version of that policy.
+    pub fn outdated_approvals(&self, state: &State, node: &Node) -> Vec<(IpNet, u64)> {
+        let mut earlier = node.auto_approved.clone();
+        earlier.retain(|_, version| *version != self.version);
+        if !earlier.is_empty() {
+            let routes = Vec::from_iter(earlier.keys().copied());
+            let owner = self.owner_of(node);
+            for route in approved_routes(state, &self.document, &self.users, owner, &routes) {
+                earlier.remove(&route);
+            }
+        }
+        Vec::from_iter(earlier)
+    }
+
     /// Returns the command that updates the routes which a node has learned as an app connector;
     /// `None` if they are current.
     pub fn learned_routes_update(&self, state: &State, node: &Node) -> Option<SetLearnedRoutes> {

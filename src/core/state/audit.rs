@@ -23,8 +23,10 @@ pub const AUDIT_TEXT_BYTES_MAX: usize = 256;
 pub const AUDIT_TRIM_ACTION: &str = "audit.trim";
 /// Action of the record of an automatic repair. Each leader may propose it, and it is stored once.
 pub const AUDIT_REPAIR_ACTION: &str = "replica.repair";
-/// Action of the record of withdrawn routes of an app connector, which the connector can cause.
+/// Action of the record of routes that the policy withdraws, which an app connector can cause.
 pub const AUDIT_WITHDRAWAL_ACTION: &str = "node.withdraw_routes";
+/// Action of the record of routes that the policy approves, which a node can cause.
+pub const AUDIT_APPROVAL_ACTION: &str = "node.approve_routes";
 
 /// Sequence of records in which each contains the hash of the previous one. Each chain has its own
 /// size limit, so that a flood of records removes only records of callers with the same trust.
@@ -58,7 +60,11 @@ impl AuditChain {
         match entry.refusal {
             Some(_) if entry.actor.is_empty() => Self::Anonymous,
             Some(_) => Self::Refusals,
-            None if matches!(action, AUDIT_WITHDRAWAL_ACTION | "node.logout" | "lock.sign") => {
+            None if matches!(
+                action,
+                AUDIT_WITHDRAWAL_ACTION | AUDIT_APPROVAL_ACTION | "node.logout" | "lock.sign"
+            ) =>
+            {
                 Self::Joins
             }
             None if matches!(action, "node.login" | "user.refresh" | "ssh.check")

@@ -23,6 +23,15 @@ pub struct PolicyVersion {
     pub created_at: Timestamp,
     /// Reason for the change; may be empty.
     pub comment: String,
+    /// Version to which this one is a rollback; 0 stands for no policy.
+    pub restores: Option<u64>,
+}
+
+impl PolicyVersion {
+    /// Returns true if this version is a rollback that takes back `version`.
+    pub fn reverts(&self, version: u64) -> bool {
+        self.restores.is_some_and(|restored| restored < version && version < self.version)
+    }
 }
 
 impl Codec for PolicyVersion {
@@ -34,6 +43,7 @@ impl Codec for PolicyVersion {
             text: self.text.clone(),
             author: self.author.clone(),
             comment: self.comment.clone(),
+            restores: self.restores,
             created_at_ms: self.created_at.unix_ms(),
         })
     }
@@ -44,6 +54,7 @@ impl Codec for PolicyVersion {
             text: row.text,
             author: row.author,
             comment: row.comment,
+            restores: row.restores,
             created_at: Timestamp::from_unix_ms(row.created_at_ms),
         })
     }

@@ -73,6 +73,7 @@ fn settle(net: &mut Tailnet) -> Vec<String> {
                 policy_version: permissions.version(),
                 user_id: None,
                 tags: node.tags.clone(),
+                ..Default::default()
             });
         }
     }

@@ -164,12 +164,12 @@ commands! {
 
     // Routes
     SetApprovedRoutes => set_approved_routes, MIN, Tailnet, Ready, Write(Routes), Admin, Own;
-    ApproveRoutes     => approve_routes,      MIN, Tailnet, Ready, Unlimited,     Admin, Own;
+    ApproveRoutes     => approve_routes,      by(approval_level), Tailnet, Ready, Unlimited,     Admin, Own;
     SetLearnedRoutes  => set_learned_routes,  MIN, Tailnet, Ready, Unlimited,     Admin, Own;
     SetRouterHealth   => set_router_health,   MIN, Tailnet, Ready, Unlimited,     Admin, Own;
 
     // Policy and reserved names
-    SetPolicy           => set_policy,            MIN, Tailnet, Ready, Write(Policy), Admin, Own;
+    SetPolicy           => set_policy,            by(policy_level), Tailnet, Ready, Write(Policy), Admin, Own;
     SetPolicyReferences => set_policy_references, MIN, Tailnet, Ready, Unlimited,     Admin, Own;
     ReserveNames        => reserve_names,         MIN, Tailnet, Ready, Unlimited,     Admin, Own;
     ReleaseName         => release_name,          MIN, Tailnet, Ready, Write(Policy), Admin, Own;
@@ -225,6 +225,14 @@ fn audited_level(audited: &v1::Audited) -> u32 {
 
 const fn trim_level(op: &v1::TrimAudit) -> u32 {
     if op.before_id == 0 { MIN } else { LEVEL_0_2 }
+}
+
+const fn approval_level(op: &v1::ApproveRoutes) -> u32 {
+    if op.revertible || !op.withdrawn.is_empty() { LEVEL_0_2 } else { MIN }
+}
+
+const fn policy_level(op: &v1::SetPolicy) -> u32 {
+    if op.restores.is_some() { LEVEL_0_2 } else { MIN }
 }
 
 const fn token_level(op: &v1::CreateOauthToken) -> u32 {

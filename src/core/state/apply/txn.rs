@@ -194,6 +194,7 @@ impl<'a> Txn<'a> {
         node.expired_on_request &= node.expires_at.is_some_and(|at| at <= self.now());
         node.logged_out &= node.expired_on_request;
         node.approval_revoked &= node.awaits_approval;
+        node.auto_approved.retain(|route, _| node.approved_routes.binary_search(route).is_ok());
         node.follow_funnel(self.state.base_domain());
         let old = self.state.nodes.get(&node.id).cloned();
         if let Some(old) = &old {

@@ -205,6 +205,7 @@ impl Txn<'_> {
             approved_routes: Vec::new(),
             routes_as_written: Vec::new(),
             routes_set_under: 0,
+            auto_approved: Default::default(),
             withdrawn_routes: Vec::new(),
             learned: None,
             awaits_approval: self.state.requires_device_approval() && !credential.is_preapproved(),

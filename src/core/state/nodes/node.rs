@@ -1,5 +1,6 @@
 //! A node and its stored form.
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
@@ -70,6 +71,8 @@ pub struct Node {
     /// version then approves no routes automatically. 0 if no administrator set the routes since
     /// the owner or the advertised routes last changed.
     pub routes_set_under: u64,
+    /// Approved routes that no administrator has chosen, with the policy version that approved each.
+    pub auto_approved: BTreeMap<IpNet, u64>,
     /// Routes that an administrator has withdrawn and not approved again, sorted and unique.
     pub withdrawn_routes: Vec<IpNet>,
     /// Routes that it advertises as an app connector; `None` if it has no such routes and no domains.
@@ -150,6 +153,9 @@ impl Codec for Node {
             last_seen_ms: self.last_seen.map(|at| at.unix_ms()),
             routes_as_written: self.routes_as_written.clone(),
             routes_set_under: self.routes_set_under,
+            auto_approved: Vec::from_iter(self.auto_approved.iter().map(|(route, version)| {
+                v1::AutoApproval { route: route.to_string(), policy_version: *version }
+            })),
             withdrawn_routes: Vec::from_iter(self.withdrawn_routes.iter().map(ToString::to_string)),
             learned: self.learned.as_deref().map(Into::into),
             attributes: self.attributes.0.to_vec(),
@@ -165,6 +171,11 @@ impl Codec for Node {
             let routes: Result<Vec<_>, _> = texts.iter().map(|route| route.parse()).collect();
             routes.map_err(|_| RowError::Field("routes"))
         };
+        let auto_approved = row
+            .auto_approved
+            .iter()
+            .map(|approval| Some((approval.route.parse().ok()?, approval.policy_version)))
+            .collect::<Option<BTreeMap<IpNet, u64>>>();
         let learned = row.learned.as_ref().map(LearnedRoutes::try_from).transpose();
         Ok(Self {
             id: NodeId(row.id),
@@ -187,6 +198,7 @@ impl Codec for Node {
             withdrawn_routes: routes(&row.withdrawn_routes)?,
             routes_as_written: row.routes_as_written,
             routes_set_under: row.routes_set_under,
+            auto_approved: auto_approved.ok_or(RowError::Field("auto_approved"))?,
             learned: learned.map_err(|_| RowError::Field("learned"))?.map(Arc::new),
             attributes: NodeAttributes(row.attributes.into()),
             awaits_approval: row.awaits_approval,

@@ -36,7 +36,7 @@ impl Txn<'_> {
                 reason::policy_version_outdated(version),
             ));
         }
-        if current.is_some_and(|policy| policy.text == op.text) {
+        if current.is_some_and(|policy| policy.text == op.text) && !self.reverts_approvals(op) {
             return Ok(done(version));
         }
         self.put(PolicyVersion {
@@ -44,6 +44,7 @@ impl Txn<'_> {
             text: op.text.clone(),
             author: op.author.clone(),
             comment: op.comment.clone(),
+            restores: op.restores,
             created_at: self.now(),
         });
         if let Some(references) = &op.references {
@@ -51,6 +52,15 @@ impl Txn<'_> {
         }
         self.delete_old_policies();
         Ok(done(version + 1))
+    }
+
+    /// Returns true for a rollback to a version after which routes were approved automatically.
+    fn reverts_approvals(&self, op: &SetPolicy) -> bool {
+        let Some(restored) = op.restores else { return false };
+        self.state.nodes().any(|node| {
+            self.work.add(1 + node.auto_approved.len());
+            node.auto_approved.values().any(|version| *version > restored)
+        })
     }
 
     fn delete_old_policies(&mut self) {

@@ -18,8 +18,11 @@ const MAX_ROUTES: usize = 1024;
 
 impl Txn<'_> {
     pub(crate) fn set_approved_routes(&mut self, op: &SetApprovedRoutes) -> OpResult {
-        let node = self.existing_node(NodeId(op.node_id))?;
+        let mut node = self.existing_node(NodeId(op.node_id))?;
         let mut routes = with_both_exits(parse_routes(&op.routes)?);
+        for route in &routes {
+            node.auto_approved.remove(route);
+        }
         if let Some(keep) = &op.keep {
             let removed = BTreeSet::from_iter(with_both_exits(parse_routes(&keep.except)?));
             routes.extend(node.approved_routes.iter().filter(|route| !removed.contains(*route)));
@@ -61,10 +64,10 @@ impl Txn<'_> {
 
     /// Adds routes approved by the policy. If the policy, the owner or the administrator's choice
     /// changed since the proposer read the state, the command is refused, and the proposer must read
-    /// the state again. Routes are removed only at the limit: those that the node no longer
-    /// advertises, which an app connector accumulates.
+    /// the state again. Apart from `withdrawn`, routes are removed only at the limit: those that the
+    /// node no longer advertises, which an app connector accumulates.
     pub(crate) fn approve_routes(&mut self, op: &ApproveRoutes) -> OpResult {
-        let node = self.existing_node(NodeId(op.node_id))?;
+        let mut node = self.existing_node(NodeId(op.node_id))?;
         let outdated = |reason| refuse(RefusalCode::Precondition, reason);
         if op.policy_version != self.state.current_policy_version() {
             return Err(outdated(reason::routes_policy_changed(node.id)));
@@ -75,11 +78,17 @@ impl Txn<'_> {
         if (node.user_id.map(|id| id.0), &node.tags) != (op.user_id, &op.tags) {
             return Err(outdated(reason::routes_owner_changed(node.id)));
         }
+        let reverted = BTreeSet::from_iter(parse_routes(&op.withdrawn)?);
+        node.approved_routes
+            .retain(|route| !(reverted.contains(route) && node.auto_approved.contains_key(route)));
         let mut routes = parse_routes(&op.routes)?;
         routes.retain(|route| node.hostinfo.advertises(route));
         routes.retain(|route| !node.has_approved(route));
         // Such a route would take over a node's address as soon as the node is deleted.
         routes.retain(|route| !self.state.carried_by(*route).is_empty());
+        if op.revertible {
+            node.auto_approved.extend(routes.iter().map(|route| (*route, op.policy_version)));
+        }
         let is_full = routes.len() + node.approved_routes.len() > MAX_ROUTES;
         if is_full {
             routes.extend(node.active_routes());
@@ -188,6 +197,7 @@ mod tests {
             policy_version: net.state.current_policy_version(),
             user_id: node.user_id.map(|id| id.0),
             tags: node.tags.clone(),
+            ..Default::default()
         }
     }
 

@@ -132,6 +132,7 @@ pub fn node(number: u8) -> Node {
         approved_routes: vec![],
         routes_as_written: Vec::new(),
         routes_set_under: 0,
+        auto_approved: Default::default(),
         withdrawn_routes: Vec::new(),
         learned: None,
         awaits_approval: false,

@@ -361,6 +361,7 @@ fn tags_and_routes(net: &mut Tailnet) {
         policy_version,
         user_id: None,
         tags: grant.tags.clone(),
+        ..Default::default()
     };
     net.ok(approve.clone());
     net.ok(op::set_routes(node_id, &[]));
