@@ -126,7 +126,7 @@ fn run_jobs(tailnet: &mut Churn, config: &Config) -> Done<()> {
         let due = |tailnet: &Churn| {
             (job.due)(&JobInput {
                 state: tailnet.state(),
-                config,
+                config: Some(config),
                 leader,
                 now,
                 running_time,

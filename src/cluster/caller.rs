@@ -1,5 +1,6 @@
 //! Proposals on behalf of a caller.
 
+use hydrascale_policy::ParsedPolicy;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Caller, Done, Precondition, TagGrant};
 use hydrascale_state::{Authority, State, is_policy_changed};
@@ -17,12 +18,7 @@ impl Cluster {
     /// Returns the tags that the policy lets an authority give; `None` if it can give all.
     pub async fn tags_of(&self, state: &State, authority: &Authority) -> Option<TagGrant> {
         authority.tags()?;
-        // A policy that this version cannot parse grants no tag.
-        let permissions = self.policy(state).await.permissions().unwrap_or_default();
-        Some(TagGrant {
-            tags: permissions.tags_of(authority),
-            policy_version: state.current_policy_version(),
-        })
+        Some(tag_grant(&self.policy(state).await, state, authority))
     }
 
     /// Proposes a command with its audit record. Apply keeps it within the caller's authority.
@@ -66,5 +62,15 @@ impl Cluster {
                 result => return result,
             }
         }
+    }
+}
+
+/// Returns the tags that `policy`, which is in force in `state`, lets a limited authority give.
+pub(crate) fn tag_grant(policy: &ParsedPolicy, state: &State, authority: &Authority) -> TagGrant {
+    // A policy that this version cannot parse grants no tag.
+    let permissions = policy.permissions().unwrap_or_default();
+    TagGrant {
+        tags: permissions.tags_of(authority),
+        policy_version: state.current_policy_version(),
     }
 }

@@ -80,6 +80,8 @@ pub(super) struct ThisReplica {
     metrics: ClusterMetrics,
     /// View of the first tailnet, which stores the running time.
     pub(super) first_view: Arc<View>,
+    /// States of all tailnets, which a sandbox copies.
+    pub(super) machine: Arc<Machine>,
     pub(super) freshness: Freshness,
     caught_up: CaughtUp,
     pub(super) stale_service: Arc<StaleService>,
@@ -143,6 +145,7 @@ impl Cluster {
             path_links: Arc::new(PathLinks::new(metrics.clone())),
             metrics,
             first_view: Arc::clone(&machine.first),
+            machine: Arc::clone(&machine),
             caught_up: CaughtUp::spawn(Arc::clone(&consensus), &mut tasks),
             freshness: Freshness::spawn(Arc::clone(&consensus), &mut tasks),
             stale_service: Arc::new(StaleService::new()),

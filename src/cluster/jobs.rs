@@ -22,8 +22,8 @@ pub use self::runner::run_jobs;
 pub struct JobInput<'a> {
     /// State of the tailnet.
     pub state: &'a State,
-    /// Configuration of the leader.
-    pub config: &'a Config,
+    /// Configuration of the leader; `None` in a [`Sandbox`](crate::Sandbox), which any replica can run.
+    pub config: Option<&'a Config>,
     /// Replica that proposes the commands.
     pub leader: ReplicaId,
     /// Cluster time.

@@ -32,6 +32,7 @@ mod replicated;
 mod report;
 mod route_approval;
 mod running_time;
+mod sandbox;
 pub mod secrets;
 mod settings;
 mod soft;
@@ -71,6 +72,7 @@ pub use self::report::repairs::spawn_repair_reports;
 pub use self::report::rights::{namesakes, retired_tag_warnings};
 pub use self::report::stored::{key_scopes_warning, storage_warning};
 pub use self::route_approval::spawn_route_approval;
+pub use self::sandbox::Sandbox;
 #[cfg(any(test, feature = "testing"))]
 pub use self::secrets::imported_secrets::testing::{argon2_of, bcrypt_of};
 pub use self::secrets::noise_key::{NoiseKeyError, NoiseKeySource, raw_noise_key};

@@ -16,7 +16,8 @@ use super::JobInput;
 
 /// Reserves the names and addresses that the configuration uses, and releases the others.
 pub(super) fn reserve(input: &JobInput<'_>) -> Vec<Op> {
-    let names = Places::of(input.config, input.state).names(input.state);
+    let Some(config) = input.config else { return Vec::new() };
+    let names = Places::of(config, input.state).names(input.state);
     Vec::from_iter((names != input.state.configured_names()).then(|| names.into()))
 }
 

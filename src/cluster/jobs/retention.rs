@@ -17,7 +17,8 @@ const SHORT_RETENTION: Duration = Duration::from_hours(1);
 
 /// Deletes the pre-auth keys that were revoked, used or expired long enough ago.
 pub(super) fn delete_keys(input: &JobInput<'_>) -> Vec<Op> {
-    let retention = input.config.retention(input.state);
+    let Some(config) = input.config else { return Vec::new() };
+    let retention = config.retention(input.state);
     let [revoked, expired] =
         [retention.revoked_keys, retention.expired_keys].map(|period| cutoff(input, period?));
     let mut keys = input.state.pre_auth_keys_to_delete(revoked, expired);
@@ -38,7 +39,8 @@ fn cutoff(input: &JobInput<'_>, period: Duration) -> Option<Timestamp> {
 
 /// Deletes one batch of the audit records that exceed the maximum age or size.
 pub(super) fn trim_audit(input: &JobInput<'_>) -> Vec<Op> {
-    let JobInput { state, config, leader, running_time, now, .. } = *input;
+    let Some(config) = input.config else { return Vec::new() };
+    let JobInput { state, leader, running_time, now, .. } = *input;
     let AuditRetention { age_max, bytes_max } = config.retention(state).audit;
     let op = state.audit_log().trim_command(age_max, bytes_max, leader, running_time, now);
     Vec::from_iter(op.map(Op::TrimAudit))

@@ -154,7 +154,7 @@ impl Runner {
         move |state| match state.tailnet() {
             Some(_) => due(&JobInput {
                 state,
-                config: &config,
+                config: Some(&config),
                 leader,
                 now,
                 running_time: &running_time,
