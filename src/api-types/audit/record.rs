@@ -2,7 +2,7 @@
 
 use data_encoding::HEXLOWER;
 use hydrascale_proto::state::v1::{AuditChange, AuditEntry, AuditRow};
-use hydrascale_state::AuditChain;
+use hydrascale_state::{AuditChain, audit_hash};
 use hydrascale_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -102,7 +102,7 @@ impl AuditRecord {
         }
     }
 
-    /// Returns the stored row; `None` if no row has this form.
+    /// Returns the stored row; `None` if no row has this form and this hash.
     pub(super) fn to_row(&self) -> Option<AuditRow> {
         let change = |change: FieldChange| AuditChange {
             object: change.object,
@@ -127,10 +127,14 @@ impl AuditRecord {
             replica_name: self.replica.clone(),
             changes: self.changes.iter().cloned().map(change).collect(),
             has_more_changes: self.more_changes,
-            is_of_joins: self.chain == AuditChain::Joins.name(),
             previous_hash: HEXLOWER.decode(self.previous_hash.as_bytes()).ok()?.into(),
             hash: HEXLOWER.decode(self.hash.as_bytes()).ok()?.into(),
+            ..AuditRow::default()
         };
-        (Self::new(&row) == *self).then_some(row)
+        // A record is in the chain of joins either by its action or by this flag.
+        let flagged = AuditRow { is_of_joins: true, ..row.clone() };
+        [row, flagged]
+            .into_iter()
+            .find(|row| audit_hash(row) == row.hash && Self::new(row) == *self)
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use hydrascale_api_types::audit::{AuditRecord, Verifier, VerifyError};
 use hydrascale_config::SyslogAddress;
-use hydrascale_proto::state::v1::TrimAudit;
+use hydrascale_proto::state::v1::{AuditEntry, RecordAudit, TrimAudit};
 use serde_json::{Value, json};
 use tokio::net::UnixDatagram;
 
@@ -46,6 +46,15 @@ async fn an_edited_or_removed_record_is_detected() {
         edit(&mut edited[2]);
         assert_eq!(verify(&edited), Err(VerifyError::Edited("3".to_owned())));
     }
+}
+
+#[tokio::test]
+async fn records_of_logouts_and_withdrawn_routes_are_not_reported_as_edited() {
+    let tailnet = with_users(0).await;
+    let entry = |action: &str| AuditEntry { action: action.to_owned(), ..AuditEntry::default() };
+    let entries = vec![entry("node.logout"), entry("node.withdraw_routes")];
+    tailnet.propose(RecordAudit { entries }).await;
+    assert_eq!(verify(&export(&tailnet).await), Ok(2));
 }
 
 #[tokio::test(start_paused = true)]
