@@ -22,7 +22,8 @@ pub const LIST_AUDIT_RECORDS: Endpoint<NoBody, RecordsResponse> =
         .parameters(&[
             query("actor", Text, "Part of the actor."),
             query("action", Text, "Part of the action."),
-            query("target", Text, "Part of the target."),
+            query("target", Text, "Part of the target, or a value of `object`."),
+            query("object", Text, "Object that was changed, such as `node 7`, `user 2` or `group:ops`, or its current or former name."),
             query("result", OneOf(&["done", "requested", "refused"]), ""),
             query("since", DateTime, "Time of the oldest record."),
             query("until", DateTime, "Time of the newest record."),

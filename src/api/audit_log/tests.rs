@@ -28,6 +28,29 @@ async fn a_record_has_the_values_before_and_after() {
 }
 
 #[tokio::test]
+async fn a_policy_is_found_by_the_users_and_groups_whose_membership_it_changed() {
+    let tailnet = with_users(3).await;
+    tailnet.cluster.finalize_upgrade().await.unwrap();
+    for members in [["user0@", "user1@"], ["user0@", "user2@"]] {
+        let policy = json!({"groups": {"group:ops": members, "group:dev": ["user0@"]}, "acls": []});
+        tailnet.ok("PUT", "/policy", json!({"policy": policy.to_string()})).await;
+    }
+    for (filter, count) in [
+        ("object=user0", 1),
+        ("object=user1", 2),
+        ("target=user1", 2),
+        ("object=user%203", 1),
+        ("object=group:dev", 1),
+        ("object=group:ops", 2),
+        ("object=group:op", 0),
+    ] {
+        let page = tailnet.ok("GET", &format!("/audit?action=policy&{filter}"), json!({})).await;
+        assert_eq!(page["records"].as_array().unwrap().len(), count, "{filter}");
+    }
+    assert_eq!(verify(&export(&tailnet).await), Ok(5));
+}
+
+#[tokio::test]
 async fn an_edited_or_removed_record_is_detected() {
     let records = export(&with_users(4).await).await;
     assert_eq!(verify(&records), Ok(4));

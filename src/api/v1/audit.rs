@@ -3,7 +3,7 @@
 use hydrascale_api_types::NoBody;
 use hydrascale_api_types::audit::{self as endpoints, AuditRecord, AuditResult, RecordsResponse};
 use hydrascale_proto::state::v1::AuditRow;
-use hydrascale_state::State;
+use hydrascale_state::{AuditHistory, State};
 use hydrascale_types::Timestamp;
 
 use crate::blocking::run_blocking;
@@ -40,14 +40,28 @@ fn build_page(state: &State, params: &Params) -> ApiResult<RecordsResponse> {
         Some(after) => Box::new(log.after(after).take_while(|row| row.id < before)),
         None => Box::new(log.before(before)),
     };
-    let mut found = rows.map(AuditRecord::new).filter(build_filter(params)?);
+    let about_object = rows.filter(build_object_filter(state, params));
+    let mut found = about_object.map(AuditRecord::new).filter(build_filter(params)?);
     let records: Vec<AuditRecord> = found.by_ref().take(limit).collect();
     let last = records.last().filter(|_| found.next().is_some());
     let next = last.map(|record| record.id.clone());
     Ok(RecordsResponse { records, next })
 }
 
-/// Returns the conditions of the query. `actor`, `action` and `target` match substrings.
+/// Returns the conditions `object` and `target`, which need the search index of the stored rows.
+fn build_object_filter(state: &State, params: &Params) -> impl Fn(&&AuditRow) -> bool {
+    let object = params.text("object").map(|name| AuditHistory::of(state, name));
+    let target = params.text("target").map(|part| (part, AuditHistory::of(state, part)));
+    move |row: &&AuditRow| {
+        let text = row.entry.as_ref().map_or("", |entry| &entry.target);
+        object.as_ref().is_none_or(|history| history.contains(row))
+            && target
+                .as_ref()
+                .is_none_or(|(part, history)| text.contains(*part) || history.contains(row))
+    }
+}
+
+/// Returns the other conditions of the query. `actor` and `action` match substrings.
 fn build_filter(params: &Params) -> ApiResult<impl Fn(&AuditRecord) -> bool> {
     let result = match params.text("result") {
         None => None,
@@ -69,6 +83,5 @@ fn build_filter(params: &Params) -> ApiResult<impl Fn(&AuditRecord) -> bool> {
             && params.text("source").is_none_or(|source| record.source == source)
             && has("actor", &record.actor)
             && has("action", &record.action)
-            && has("target", &record.target)
     })
 }

@@ -48,9 +48,12 @@ pub struct ListArgs {
     /// Part of the action, such as node.delete or policy
     #[arg(long)]
     action: Option<String>,
-    /// Part of the target, such as the name of a node
+    /// Part of the target, or any object that --object accepts
     #[arg(long)]
     target: Option<String>,
+    /// Changed object: a current or former name, "node 7", "user 2", group:ops, tag:web or policy
+    #[arg(long, conflicts_with = "target")]
+    object: Option<String>,
     /// IP address of the caller
     #[arg(long)]
     source: Option<String>,
@@ -173,7 +176,9 @@ fn build_call(args: ListArgs) -> Call<NoBody, RecordsResponse> {
         .query("limit", args.limit)
         .optional_query("actor", args.actor)
         .optional_query("action", args.action)
-        .optional_query("target", args.target)
+        // Version 0.1.0 ignores `object`, and would list all records.
+        .optional_query("target", args.target.or_else(|| args.object.clone()))
+        .optional_query("object", args.object)
         .optional_query("result", args.result)
         .optional_query("source", args.source)
         .optional_query("since", args.since.map(time_of))

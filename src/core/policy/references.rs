@@ -32,7 +32,40 @@ pub(crate) fn references_of(document: &Document, state: &State) -> PolicyReferen
         hosts: relays.map(|relay| relay.host_name.clone()).collect(),
         tags: document.names.tag_owners.keys().cloned().collect(),
         defines_all_tags: document.is_legacy,
+        regrouped: regrouped(document, state).into_iter().collect(),
     }
+}
+
+/// Returns the groups whose members differ from the policy in force, and those members.
+fn regrouped(document: &Document, state: &State) -> BTreeSet<String> {
+    let in_force = state.policy().filter(|policy| policy.text.contains("group:"));
+    let previous =
+        in_force.and_then(|policy| Document::parse(&policy.text, &PolicyUsers::default()).ok());
+    let old = previous.as_ref().map(members_by_group).unwrap_or_default();
+    let new = members_by_group(document);
+    let users = PolicyUsers::of(state);
+    let mut objects = BTreeSet::new();
+    for (one, other) in [(&old, &new), (&new, &old)] {
+        for (group, members) in one {
+            let others = other.get(group);
+            if others != Some(members) {
+                objects.insert((*group).to_owned());
+            }
+            let moved =
+                members.iter().filter(|name| others.is_none_or(|kept| !kept.contains(*name)));
+            let ids = moved.filter_map(|name| users.only_named(name));
+            objects.extend(ids.map(|id| format!("user {id}")));
+        }
+    }
+    objects
+}
+
+fn members_by_group(document: &Document) -> BTreeMap<&str, BTreeSet<&str>> {
+    let mut groups = BTreeMap::new();
+    for (name, members) in &document.names.groups {
+        groups.insert(name.as_str(), members.iter().map(|member| member.text.as_str()).collect());
+    }
+    groups
 }
 
 fn users(document: &Document) -> BTreeSet<String> {

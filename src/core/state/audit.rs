@@ -2,6 +2,8 @@
 
 mod apply;
 mod changes;
+mod history;
+mod objects;
 mod user_changes;
 
 use std::sync::Arc;
@@ -12,6 +14,7 @@ use imbl::{OrdMap, OrdSet};
 use prost::Message;
 
 pub(super) use self::changes::{describe_changes, describe_deletion, describe_identity};
+pub use self::history::AuditHistory;
 pub use self::user_changes::is_user_change;
 use crate::State;
 
@@ -97,9 +100,10 @@ impl AuditChain {
     }
 }
 
-/// Returns the value that the field `hash` of this record must have.
+/// Returns the value that the field `hash` of this record must have. It does not cover the search
+/// index, which exports do not contain.
 pub fn audit_hash(row: &AuditRow) -> Bytes {
-    let without_hash = AuditRow { hash: Bytes::new(), ..row.clone() };
+    let without_hash = AuditRow { hash: Bytes::new(), objects: Vec::new(), ..row.clone() };
     Bytes::copy_from_slice(blake3::hash(&without_hash.encode_to_vec()).as_bytes())
 }
 

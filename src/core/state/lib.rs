@@ -47,7 +47,7 @@ pub use self::apply::{
 };
 pub use self::audit::{
     AUDIT_APPROVAL_ACTION, AUDIT_REPAIR_ACTION, AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION,
-    AUDIT_WITHDRAWAL_ACTION, AuditChain, AuditLog, audit_hash, is_user_change,
+    AUDIT_WITHDRAWAL_ACTION, AuditChain, AuditHistory, AuditLog, audit_hash, is_user_change,
 };
 pub use self::change::{Change, NodeChange};
 pub use self::cluster::derp_sources::{DERP_SOURCE_BYTES_MAX, DERP_SOURCES_MAX, SourceRegions};

@@ -1,10 +1,13 @@
 //! Recording of changes and refused attempts in the audit log, and deletion of old records.
 
+use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{
     AuditChange, AuditEntry, AuditRow, Done, RecordAudit, Refusal, TrimAudit,
 };
 use hydrascale_types::{NodeId, ReplicaId};
 
+use super::AuditChain;
+use super::objects::changed_objects;
 use crate::apply::result::{OpResult, done, invalid};
 use crate::apply::txn::Txn;
 use crate::audit::{describe_changes, describe_identity};
@@ -52,7 +55,9 @@ impl Txn<'_> {
             self.work.add((before.api_keys.len() + before.pre_auth_keys.len()) / 4);
         }
         let (changes, has_more_changes) = describe_changes(before, &self.state, &self.change);
-        let record = AuditRow { changes, has_more_changes, is_of_joins, ..AuditRow::default() };
+        let objects = changed_objects(before, &self.state);
+        let record =
+            AuditRow { changes, has_more_changes, is_of_joins, objects, ..AuditRow::default() };
         self.append_record(entry, record)?;
         Ok(result)
     }
@@ -90,6 +95,7 @@ impl Txn<'_> {
         };
         let record = AuditRow {
             changes: describe_identity(old, new),
+            objects: old.map(Node::audit_owner).unwrap_or_default(),
             is_of_joins: true,
             ..AuditRow::default()
         };
@@ -128,7 +134,7 @@ impl Txn<'_> {
     pub(crate) fn append_record(
         &mut self,
         mut entry: AuditEntry,
-        record: AuditRow,
+        mut record: AuditRow,
     ) -> Result<(), Refusal> {
         let texts = [&entry.actor, &entry.source, &entry.action, &entry.target];
         let is_too_long = |text: &String| text.len() > AUDIT_TEXT_BYTES_MAX;
@@ -141,6 +147,12 @@ impl Txn<'_> {
         // The administrators of an additional tailnet learn nothing about replicas.
         if !self.state.is_first() {
             (entry.replica_id, replica_name) = (0, String::new());
+        }
+        if self.ctx.level >= LEVEL_0_2 {
+            // Version 0.1.0 can verify a record of this chain only if it has the flag.
+            record.is_of_joins |= AuditChain::of_entry(&entry) == AuditChain::Joins;
+        } else {
+            record.objects.clear();
         }
         let record = self.state.audit.link(AuditRow {
             at_ms: self.now().unix_ms(),

@@ -35,15 +35,18 @@ use std::fs;
 use std::path::PathBuf;
 
 use data_encoding::HEXLOWER;
-use hydrascale_machine::FEATURE_LEVELS;
+use hydrascale_machine::{FEATURE_LEVELS, LEVEL_0_2, Row};
 use hydrascale_proto::state::v1::{self, Command};
 use hydrascale_types::{NodeId, Timestamp};
 use prost::Message;
 
 use crate::testing::{Key, Tailnet, init, op, registration, settings};
-use crate::{ApplyContext, State};
+use crate::{ApplyContext, State, table_name};
 
 type Scenario = fn() -> Tailnet;
+
+/// Tables in which the same commands leave other rows at `LEVEL_0_2`.
+const TABLES_CHANGED_IN_0_2: &[&str] = &["audit"];
 
 /// Files of the recorded logs, and the scenarios that they contain.
 const LOGS: [(&str, Scenario); 24] = [
@@ -92,7 +95,7 @@ fn the_recorded_logs_give_the_recorded_states() {
             fs::write(fixture(name), record(&scenario())).unwrap();
         }
         let recorded = fs::read_to_string(fixture(name)).unwrap();
-        for level in FEATURE_LEVELS.min..=FEATURE_LEVELS.max {
+        for level in FEATURE_LEVELS.min..LEVEL_0_2 {
             replay(level, &recorded);
         }
     }
@@ -100,6 +103,7 @@ fn the_recorded_logs_give_the_recorded_states() {
 
 fn replay(level: u32, recorded: &str) {
     let mut state = State::default();
+    let mut upgraded = State::default();
     for text in recorded.lines() {
         let mut fields = text.split(' ');
         let mut next = || fields.next().unwrap();
@@ -111,8 +115,15 @@ fn replay(level: u32, recorded: &str) {
         let ctx = ApplyContext { index, now, level };
         state.apply(&ctx, &command).unwrap();
         assert_eq!(HEXLOWER.encode(&state.digest()), digest, "after {command:?}");
+        upgraded.apply(&ApplyContext { level: LEVEL_0_2, ..ctx }, &command).unwrap();
+        assert_eq!(stable_rows(&upgraded), stable_rows(&state), "after {command:?}");
     }
     assert!(state.node_count() > 0);
+}
+
+fn stable_rows(state: &State) -> Vec<Row> {
+    let is_stable = |row: &Row| !TABLES_CHANGED_IN_0_2.contains(&table_name(&row.key).unwrap());
+    state.rows().filter(is_stable).collect()
 }
 
 #[test]
@@ -135,7 +146,7 @@ fn record(net: &Tailnet) -> String {
     let mut state = State::default();
     let mut log = String::new();
     for (ctx, command) in net.log() {
-        state.apply(ctx, command).unwrap();
+        state.apply(&ApplyContext { level: FEATURE_LEVELS.min, ..*ctx }, command).unwrap();
         log.write_str(&line(ctx, &state.digest(), command)).unwrap();
     }
     log

@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hydrascale_proto::state::v1::{
-    AuditEntry, DecideGrace, EndedNodeKey, RecordAudit, RefreshDenial, SetUserSuspended,
-    SuspendedBy,
+    AuditEntry, AuditRow, DecideGrace, EndedNodeKey, RefreshDenial, SetUserSuspended, SuspendedBy,
 };
 use hydrascale_types::{NodeId, Timestamp, UserId};
 
@@ -189,14 +188,19 @@ impl Txn<'_> {
         let mut target = format!("user {} ({} {}): {reason}", user.id, user.email, user.name)
             .replace(|c| !matches!(c, ' '..='~'), "?");
         target.truncate(AUDIT_TEXT_BYTES_MAX);
-        let entries = vec![AuditEntry {
+        let entry = AuditEntry {
             actor: actor.to_owned(),
             action: action.to_owned(),
             target,
             count: 1,
             ..AuditEntry::default()
-        }];
+        };
+        let mut record = AuditRow::default();
+        if actor == GRACE_ACTOR {
+            let nodes = self.state.nodes_by_user(user.id);
+            record.objects.extend(nodes.map(|node| format!("node {}", node.id)));
+        }
         // It fails only for a text that is too long.
-        let _ = self.record_audit(&RecordAudit { entries });
+        let _ = self.append_record(entry, record);
     }
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{
     Holder, PolicyReferences, PolicyReferencesRow, Refusal, RefusalCode, ReleaseName,
     ReservationRow, SetPolicyReferences,
@@ -254,9 +255,13 @@ impl Txn<'_> {
             .filter(|tag| !references.defines_all_tags && !defined.contains(tag));
         let mut retired_tags = Vec::from_iter(retired.cloned());
         retired_tags.drain(..retired_tags.len().saturating_sub(RETIRED_TAGS_MAX));
+        let mut stored = references.clone();
+        if self.ctx.level < LEVEL_0_2 {
+            stored.regrouped.clear();
+        }
         let row = PolicyReferencesRow {
             policy_version: self.state.current_policy_version(),
-            references: Some(references.clone()),
+            references: Some(stored),
             retired_tags,
         };
         self.put(row);

@@ -60,6 +60,7 @@ impl Txn<'_> {
         };
         let record = AuditRow {
             changes: describe_identity(Some(old), &new),
+            objects: new.audit_owner(),
             is_of_joins: true,
             ..AuditRow::default()
         };
