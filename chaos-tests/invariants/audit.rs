@@ -16,6 +16,8 @@ use crate::{Step, Violation};
 
 /// Actor of the records that apply adds for each user whose grace period ends.
 const GRACE_ACTOR: &str = "grace period";
+/// Actor of the records that apply adds when a replica announces other settings.
+const CONFIGURATION_ACTOR: &str = "configuration file";
 /// Action of the records that apply adds for each request for access whose time has passed.
 pub(crate) const ACCESS_EXPIRY: &str = "access.expire";
 
@@ -26,7 +28,7 @@ pub(crate) fn last_id(state: &State) -> u64 {
 /// Returns the entries that a proposer has written. Apply can complete the target.
 fn proposed<'a>(entries: impl Iterator<Item = &'a AuditEntry>) -> Vec<AuditEntry> {
     let entries = entries.filter(|entry| {
-        entry.actor != GRACE_ACTOR
+        ![GRACE_ACTOR, CONFIGURATION_ACTOR].contains(&entry.actor.as_str())
             && ![AUDIT_TRIM_ACTION, ACCESS_EXPIRY].contains(&entry.action.as_str())
     });
     let without_target = |entry: &AuditEntry| AuditEntry { target: String::new(), ..entry.clone() };

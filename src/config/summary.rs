@@ -1,5 +1,7 @@
 //! Data about its configuration that a replica announces to the cluster.
 
+mod audited;
+
 use std::time::Duration;
 
 use hydrascale_netmap::FeatureConfig;
@@ -52,6 +54,7 @@ impl Config {
             notices: lines(self.notices.iter().map(ToString::to_string)),
             warnings: lines(warnings.map(|finding| finding.to_string())),
             findings: findings.iter().take(LINES_MAX).map(stored).collect(),
+            values: self.audited_values(),
         }
     }
 

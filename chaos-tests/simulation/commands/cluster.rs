@@ -217,6 +217,11 @@ impl<'a> Draw<'a> {
             relay: self.maybe(80, relay),
             config: self.maybe(30, || v1::ConfigSummary {
                 warnings: self.texts(50, &["the certificate expires soon"]),
+                values: self
+                    .texts(50, &["oidc.issuer", "oidc.roles.admin"])
+                    .into_iter()
+                    .map(|key| v1::ConfigValue { key, text: "set".into() })
+                    .collect(),
                 findings: Vec::from_iter(self.maybe(30, || v1::ConfigFinding {
                     code: "config_reload_failed".into(),
                     ..Default::default()

@@ -156,6 +156,7 @@ fn storable_config(cluster: &Cluster, up: &pb::ReplicaUp) -> Option<pb::ConfigSu
     let mut config = up.config.clone()?;
     if feature_level(cluster) < LEVEL_0_2 {
         config.findings.clear();
+        config.values.clear();
     }
     Some(config)
 }

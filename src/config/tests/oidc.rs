@@ -31,6 +31,26 @@ fn headscales_keys_are_the_first_provider_and_others_follow() {
 }
 
 #[test]
+fn audited_values_are_readable_have_no_secret_and_follow_the_end_of_a_long_list() {
+    let values = |keys: &str| {
+        let all = check(&with(keys)).unwrap().summary().values;
+        Vec::from_iter(all.iter().map(|value| format!("{}: {}", value.key, value.text))).join("\n")
+    };
+    let text = values("roles: {admin: [ops, it]}, refresh_interval: 15m");
+    for line in [
+        "oidc.issuer: https://id.example",
+        "oidc.roles.admin: it, ops",
+        "oidc.refresh_interval: 15 minutes",
+    ] {
+        assert!(text.contains(line), "{text}");
+    }
+    assert!(!text.contains("hush"));
+    let ending_with =
+        |last: &str| values(&format!("allowed_groups: [{0}, b{0}, c{0}, {last}]", "a".repeat(100)));
+    assert_ne!(ending_with("y"), ending_with("z"));
+}
+
+#[test]
 fn an_invalid_option_is_an_error_only_with_an_issuer() {
     for keys in [
         "allowed_groups: {a: b}",

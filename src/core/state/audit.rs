@@ -2,6 +2,7 @@
 
 mod apply;
 mod changes;
+mod configuration;
 mod history;
 mod objects;
 mod user_changes;

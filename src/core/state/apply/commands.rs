@@ -261,7 +261,9 @@ fn alarm_level(op: &v1::SetAlarm) -> u32 {
 }
 
 fn up_level(op: &v1::ReplicaUp) -> u32 {
-    if op.config.iter().all(|config| config.findings.is_empty()) { MIN } else { LEVEL_0_2 }
+    let is_old =
+        |config: &v1::ConfigSummary| config.findings.is_empty() && config.values.is_empty();
+    if op.config.iter().all(is_old) { MIN } else { LEVEL_0_2 }
 }
 
 fn audited_queue(audited: &v1::Audited) -> Queue {

@@ -20,10 +20,10 @@ use crate::{
 };
 
 /// Maximum number of changed fields in a record: enough for a new user and a new node.
-const CHANGES_MAX: usize = 32;
+pub(super) const CHANGES_MAX: usize = 32;
 
 /// Values of an object by the names of its fields.
-type Fields = BTreeMap<String, String>;
+pub(super) type Fields = BTreeMap<String, String>;
 type Rows<K, V> = OrdMap<K, Arc<V>>;
 
 /// Returns the fields that differ, and true if there are too many to return all.
@@ -100,7 +100,7 @@ fn rows<'a, K: Clone + Display + Ord, V>(
     })
 }
 
-fn compare(object: &str, old: &Fields, new: &Fields) -> Vec<AuditChange> {
+pub(super) fn compare(object: &str, old: &Fields, new: &Fields) -> Vec<AuditChange> {
     let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
     let change = |name: &String| {
         let [before, after] = [old, new].map(|fields| fields.get(name).map_or("", String::as_str));

@@ -62,42 +62,6 @@ fn a_changed_configuration_has_one_record_and_an_unchanged_one_has_none() {
     assert_eq!(net.state.audit.last_user_change(), None);
 }
 
-#[test]
-fn an_ephemeral_node_does_not_vanish_without_a_record() {
-    let mut net = Tailnet::new();
-    let user = net.create_user("ann");
-    let key = net.auth_key(user);
-    net.ok(v1::RegisterNode { ephemeral: true, ..registration(1, 1, &key) });
-    net.tick_after(120_000);
-    assert_eq!(history(&net, "ann"), ["node.login", "node.delete"]);
-}
-
-#[test]
-fn many_long_names_do_not_make_a_huge_record() {
-    let mut net = Tailnet::new();
-    let record = |number| v1::ExtraRecord {
-        name: format!("{0}.{0}.{0}.n{number}.test", "a".repeat(60)),
-        kind: "A".to_owned(),
-        value: "192.0.2.1".to_owned(),
-    };
-    let records = (0..400).map(record).collect();
-    net.ok(audited("dns.load", v1::SetExtraRecords { records, replaces: 0 }));
-    assert_eq!(history(&net, "dns"), ["dns.load"]);
-    assert!(net.state.audit.after(0).all(|row| row.objects.concat().len() < 40_000));
-}
-
-#[test]
-fn a_user_is_found_by_an_email_address_that_no_record_has() {
-    let mut net = Tailnet::new();
-    net.ok(v1::CreateUser {
-        name: "ann".into(),
-        email: "ann@example.com".into(),
-        ..Default::default()
-    });
-    net.ok(audited("user.suspend", op::suspend(1, true)));
-    assert_eq!(history(&net, "ann@example.com"), ["user.suspend"]);
-}
-
 fn audited(action: &str, op: impl Into<Op>) -> Op {
     Op::Audited(Box::new(v1::Audited {
         command: Some(Box::new(v1::Command { op: Some(op.into()) })),

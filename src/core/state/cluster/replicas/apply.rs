@@ -60,6 +60,7 @@ impl Txn<'_> {
                 .map(|old| self.ended_incarnations(old, op.incarnation))
                 .unwrap_or_default(),
         };
+        self.audit_configuration(&replica)?;
         self.put_replica(replica);
         if let Some(old) = &old {
             self.forgive_routers_near(old);
