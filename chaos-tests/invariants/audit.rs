@@ -18,6 +18,8 @@ use crate::{Step, Violation};
 const GRACE_ACTOR: &str = "grace period";
 /// Actor of the records that apply adds when a replica announces other settings.
 const CONFIGURATION_ACTOR: &str = "configuration file";
+/// Actor of the records that apply adds for each inactive ephemeral node.
+const EPHEMERAL_ACTOR: &str = "node.ephemeral.inactivity_timeout";
 /// Action of the records that apply adds for each request for access whose time has passed.
 pub(crate) const ACCESS_EXPIRY: &str = "access.expire";
 
@@ -28,7 +30,7 @@ pub(crate) fn last_id(state: &State) -> u64 {
 /// Returns the entries that a proposer has written. Apply can complete the target.
 fn proposed<'a>(entries: impl Iterator<Item = &'a AuditEntry>) -> Vec<AuditEntry> {
     let entries = entries.filter(|entry| {
-        ![GRACE_ACTOR, CONFIGURATION_ACTOR].contains(&entry.actor.as_str())
+        ![GRACE_ACTOR, CONFIGURATION_ACTOR, EPHEMERAL_ACTOR].contains(&entry.actor.as_str())
             && ![AUDIT_TRIM_ACTION, ACCESS_EXPIRY].contains(&entry.action.as_str())
     });
     let without_target = |entry: &AuditEntry| AuditEntry { target: String::new(), ..entry.clone() };

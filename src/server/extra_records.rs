@@ -12,7 +12,7 @@ use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hydrascale_cluster::{Alarm, Cluster};
+use hydrascale_cluster::{Alarm, AuditEvent, Cluster};
 use hydrascale_config::{Config, ExtraRecordsFile};
 use hydrascale_netmap::dns::ExtraRecord;
 use hydrascale_proto::state::v1 as pb;
@@ -182,7 +182,13 @@ impl Follower {
             records: file.records.into_iter().map(message).collect(),
             replaces,
         });
-        let proposed = cluster.propose(op).await;
+        let event = AuditEvent {
+            actor: "dns.extra_records_path".to_owned(),
+            source: None,
+            action: "dns.load".to_owned(),
+            target: format!("{records} in total"),
+        };
+        let proposed = cluster.propose_audited_from_0_2(op, event).await;
         proposed.map_err(|error| NotApplied::Cluster(error.to_string()))?;
         tracing::info!(%path, records, "DNS records file applied");
         Ok(())

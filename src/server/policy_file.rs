@@ -378,15 +378,11 @@ async fn store(cluster: &Cluster, op: SetPolicy, is_reload: bool) -> Result<(), 
     let event = AuditEvent {
         actor: op.author.clone(),
         source: None,
-        action: "policy.set".to_owned(),
+        action: if is_reload { "policy.set" } else { "policy.load" }.to_owned(),
         target: String::new(),
     };
     let command = cluster.with_references(op).await.into();
-    if is_reload {
-        cluster.propose_audited_from_0_2(command, event).await.map(drop)
-    } else {
-        cluster.propose(command).await.map(drop)
-    }
+    cluster.propose_audited_from_0_2(command, event).await.map(drop)
 }
 
 #[cfg(test)]
@@ -431,6 +427,7 @@ mod tests {
             file.apply(&cluster, is_reload).await.unwrap();
             assert_eq!(cluster.state().audit_log().last_user_change().is_some(), is_reload);
         }
+        assert_eq!(cluster.state().audit_log().after(0).count(), 2);
     }
 
     /// Returns a policy file with this text that has been read, and its directory, which exists

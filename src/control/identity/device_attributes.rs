@@ -2,6 +2,7 @@
 
 use axum::http::StatusCode;
 use h2::RecvStream;
+use hydrascale_cluster::AuditEvent;
 use hydrascale_policy::attribute_updates;
 use hydrascale_proto::state::v1::SetNodeAttributes;
 use hydrascale_proto::state::v1::command::Op;
@@ -47,7 +48,14 @@ pub(crate) async fn handle(session: &Session, body: RecvStream) -> Result<Reply,
     if node.attributes.updated(&updates).map_err(refusal)? != node.attributes {
         let node_id = node.id.0;
         let op = Op::SetNodeAttributes(SetNodeAttributes { node_id, updates });
-        control.cluster().propose(op).await.map_err(not_stored)?;
+        let name = format!("node {node_id} ({})", node.given_name);
+        let event = AuditEvent {
+            actor: name.clone(),
+            source: Some(session.peer.address),
+            action: "node.report_posture".to_owned(),
+            target: name,
+        };
+        control.cluster().propose_audited_from_0_2(op, event).await.map_err(not_stored)?;
     }
     Ok(Reply::empty(StatusCode::OK))
 }

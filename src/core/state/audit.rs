@@ -71,6 +71,8 @@ impl AuditChain {
             {
                 Self::Joins
             }
+            // Devices and programs can repeat these at any rate.
+            None if matches!(action, "node.report_posture" | "dns.load") => Self::Joins,
             None if matches!(action, "node.login" | "user.refresh" | "ssh.check")
                 || action.starts_with("session.")
                 || action.ends_with(".sign_in")

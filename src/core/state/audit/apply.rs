@@ -10,7 +10,7 @@ use super::AuditChain;
 use super::objects::changed_objects;
 use crate::apply::result::{OpResult, done, invalid};
 use crate::apply::txn::Txn;
-use crate::audit::{describe_changes, describe_identity};
+use crate::audit::{describe_changes, describe_deletion, describe_identity};
 use crate::{AUDIT_REPAIR_ACTION, AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, Node, State, reason};
 
 /// Maximum number of records that one command deletes; the leader proposes further ones.
@@ -100,6 +100,24 @@ impl Txn<'_> {
             ..AuditRow::default()
         };
         self.append_record(entry, record)
+    }
+
+    /// Records that an inactive ephemeral node is about to be deleted.
+    pub(crate) fn audit_inactivity(&mut self, id: NodeId) {
+        let Some(node) = self.state.node(id).filter(|_| self.ctx.level >= LEVEL_0_2) else {
+            return;
+        };
+        let entry = AuditEntry {
+            actor: "node.ephemeral.inactivity_timeout".to_owned(),
+            action: "node.delete".to_owned(),
+            target: format!("node {id} ({})", node.given_name),
+            count: 1,
+            ..AuditEntry::default()
+        };
+        let record =
+            AuditRow { changes: describe_deletion(node), is_of_joins: true, ..AuditRow::default() };
+        // It fails only for a text that is too long.
+        let _ = self.append_record(entry, record);
     }
 
     pub(crate) fn trim_audit(&mut self, op: &TrimAudit) -> OpResult {

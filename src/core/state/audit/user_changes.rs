@@ -15,8 +15,15 @@ const AUTOMATIC_ACTORS: [&str; 6] = [
     "time limit",
 ];
 /// Prefixes of the actions that maintain replicas, or that clients report by themselves.
-const IGNORED_ACTIONS: [&str; 6] =
-    ["config.", "join_token.", "replica.", "service.advertise", "ssh.record", "tailnet.enter"];
+const IGNORED_ACTIONS: [&str; 7] = [
+    "config.",
+    "join_token.",
+    "policy.load",
+    "replica.",
+    "service.advertise",
+    "ssh.record",
+    "tailnet.enter",
+];
 /// Actions that change a tailnet, although only their request is recorded.
 const BULK_ACTIONS: [&str; 2] = ["tailnet.import", "tailnet.restore"];
 /// Changes that users make with their clients, outside the chain of administrative changes.

@@ -30,7 +30,10 @@ impl Txn<'_> {
                 Deadline::MapStream(id) => self.go_offline(id),
                 Deadline::Duplicate(id) => self.end_duplicate(id),
                 Deadline::EphemeralPause(id) => self.toggle_ephemeral_timer(id),
-                Deadline::Ephemeral(id) => self.delete_inactive(id),
+                Deadline::Ephemeral(id) => {
+                    self.audit_inactivity(id);
+                    self.delete_inactive(id);
+                }
                 Deadline::Attribute(id) => self.expire_attributes(id),
                 Deadline::ExpiryWarning(id) => self.warn_of_expiry(id),
                 Deadline::SshCheck(auth_id) => self.delete::<SshCheck>(auth_id),

@@ -62,6 +62,16 @@ fn a_changed_configuration_has_one_record_and_an_unchanged_one_has_none() {
     assert_eq!(net.state.audit.last_user_change(), None);
 }
 
+#[test]
+fn an_ephemeral_node_does_not_vanish_without_a_record() {
+    let mut net = Tailnet::new();
+    let user = net.create_user("ann");
+    let key = net.auth_key(user);
+    net.ok(v1::RegisterNode { ephemeral: true, ..registration(1, 1, &key) });
+    net.tick_after(120_000);
+    assert_eq!(history(&net, "ann"), ["node.login", "node.delete"]);
+}
+
 fn audited(action: &str, op: impl Into<Op>) -> Op {
     Op::Audited(Box::new(v1::Audited {
         command: Some(Box::new(v1::Command { op: Some(op.into()) })),
