@@ -159,7 +159,11 @@ pub struct AccessRequestJson {
     /// End of the access, or of the wait for a decision; null after that.
     #[schema(value_type = Option<Time>)]
     pub until: Option<Timestamp>,
+    /// Caller who approved or denied the request.
     pub decided_by: String,
+    /// Caller who revoked the access or withdrew the request.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub ended_by: String,
     /// True if it is the caller's own request.
     pub is_own: bool,
     /// True if the caller can approve or deny it, and revoke its access.

@@ -102,6 +102,7 @@ impl<'a> View<'a> {
             duration_ms: request.duration_ms,
             created_at: Timestamp::from_unix_ms(request.created_at_ms),
             decided_by: request.decided_by.clone(),
+            ended_by: request.ended_by.clone(),
             warnings: Vec::new(),
             state,
             until,

@@ -224,5 +224,6 @@ async fn list(all: bool, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
         ];
         table.row(cells.map(Into::into));
     }
+    table.optional_column("Ended by", &requests, |request| request.ended_by.clone());
     context.out.list(&table, &requests)
 }

@@ -33,7 +33,7 @@ const COLUMNS = {
   Time: (request: Request) => shortDuration(request.durationMs),
   Reason: (request: Request) => request.reason,
   Requested: (request: Request) => <Time at={request.createdAt} />,
-  State: ({ state, until, decidedBy }: Request) => [
+  State: ({ state, until, decidedBy, endedBy }: Request) => [
     <Status tone={STATES[state][0]}>{STATES[state][1]}</Status>,
     state === 'active' && (
       <small>
@@ -41,6 +41,7 @@ const COLUMNS = {
       </small>
     ),
     decidedBy && <small>decided by {decidedBy}</small>,
+    endedBy && <small>ended by {endedBy}</small>,
   ],
 };
 

@@ -81,7 +81,11 @@ impl Txn<'_> {
         }
         for request in user.access.iter_mut().filter(|other| other.id == op.id) {
             close(request, op.state(), self.now());
-            request.decided_by = self.decider();
+            if op.state() == AccessState::Ended && self.ctx.level >= LEVEL_0_2 {
+                request.ended_by = self.decider();
+            } else {
+                request.decided_by = self.decider();
+            }
         }
         self.put_user_row(user);
         Ok(done(op.id))

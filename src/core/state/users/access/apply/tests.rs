@@ -66,6 +66,16 @@ fn access_lasts_from_its_approval_for_the_requested_time_and_its_end_is_audited(
 }
 
 #[test]
+fn ending_an_access_keeps_its_approver() {
+    let mut net = start();
+    let id = done_id(&net.ok(ask(ALICE, PROD, 10_000)));
+    net.ok(decide_as_lead(BOB, id, AccessState::Active));
+    net.ok(op::with_caller(Credential::UserId(ALICE), decision(id, AccessState::Ended, &[])));
+    let (_, request) = net.state.access_request(id).unwrap();
+    assert_eq!([&request.decided_by, &request.ended_by], ["bob", "alice"]);
+}
+
+#[test]
 fn nobody_gives_access_to_themselves_by_any_credential() {
     let mut net = start();
     net.ok(op::set_role(ALICE, UserRole::Admin));
