@@ -76,7 +76,7 @@ pub(crate) enum RuleId {
 }
 
 impl RuleId {
-    fn position(self, document: &Document) -> Option<Position> {
+    pub(crate) fn position(self, document: &Document) -> Option<Position> {
         match self {
             Self::Grant(index) => Some(document.grants.as_ref()?.get(index)?.at),
             Self::Acl(index) => Some(document.acls.as_ref()?.get(index)?.at),

@@ -5,7 +5,9 @@
 //! distinguished, and SSH users are compared as written: `autogroup:nonroot` includes no other name.
 
 mod entries;
+mod hosts;
 mod list;
+mod permits;
 mod region;
 mod services;
 

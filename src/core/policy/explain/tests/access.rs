@@ -85,7 +85,8 @@ fn many_capabilities_at_many_destinations_end_at_a_limit() {
     let net = tailnet();
     let values: Vec<_> = (0..1000).map(|number| json!({ "n": number })).collect();
     let app = json!({ "example.com/files": values });
-    let text = json!({"grants": [{"src": ["bob@"], "dst": vec!["alice@"; 100], "app": app}]});
+    let subnets = Vec::from_iter((0..100).map(|number| format!("10.1.{number}.0/24")));
+    let text = json!({"grants": [{"src": ["bob@"], "dst": subnets, "app": app}]});
     let changes = access_changes(&text.to_string(), &net.state).unwrap();
     assert!(!changes.gained.complete && changes.gained.entries.len() < 100);
 }
