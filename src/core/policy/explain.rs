@@ -17,6 +17,10 @@ mod rules;
 mod tests;
 mod text;
 
+pub use self::access::report::{
+    AccessReport, HolderKind, ReportError, ReportQuery, ReportRow, Tenure, access_report,
+    group_access,
+};
 pub use self::access::{
     AccessChanges, AccessEnd, AccessEntry, AccessList, HostsReport, Owners, access, access_changes,
 };

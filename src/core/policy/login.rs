@@ -171,7 +171,7 @@ impl LoginRule {
     }
 
     /// Returns the login user that a user gets from their email address.
-    fn localpart<'a>(&self, table: &'a NodeTable, user: UserId) -> Option<&'a str> {
+    pub(super) fn localpart<'a>(&self, table: &'a NodeTable, user: UserId) -> Option<&'a str> {
         let email = &table.users.user(user)?.email;
         let is_ours =
             email_domain(email).is_some_and(|domain| self.localpart_domains.contains(&domain));

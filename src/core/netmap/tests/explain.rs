@@ -2,6 +2,7 @@
 
 mod generated;
 mod oracle;
+mod report;
 
 use hydrascale_policy::explain::Question;
 use hydrascale_proto::state::v1 as pb;

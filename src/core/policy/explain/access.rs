@@ -9,6 +9,7 @@ mod hosts;
 mod list;
 mod permits;
 mod region;
+pub(super) mod report;
 mod services;
 
 use std::collections::BTreeSet;

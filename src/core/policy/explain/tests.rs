@@ -3,6 +3,7 @@
 mod access;
 mod agreement;
 mod questions;
+mod report;
 mod rules;
 mod users;
 

@@ -6,10 +6,11 @@
 mod apply;
 mod requestable_groups;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hydrascale_proto::state::v1::{AccessRequest, AccessState, RequestableGroup};
-use hydrascale_types::Timestamp;
+use hydrascale_types::{Timestamp, UserId};
 
 use crate::tables::Storage;
 use crate::{State, User};
@@ -114,6 +115,23 @@ impl State {
             User::store(&mut state, user.id, Some(user.at(now)));
         }
         Some(state)
+    }
+
+    /// Returns this state as if each user had been granted these groups. The result is only for
+    /// readers.
+    #[must_use]
+    pub fn assuming_groups(&self, grants: &BTreeMap<UserId, Vec<&str>>) -> Self {
+        let mut state = self.clone();
+        for (id, groups) in grants {
+            let Some(mut user) = self.user(*id).map(|user| User::clone(user)) else { continue };
+            user.access.extend(groups.iter().map(|group| AccessRequest {
+                group: (*group).to_owned(),
+                state: AccessState::Active.into(),
+                ..AccessRequest::default()
+            }));
+            User::store(&mut state, *id, Some(user));
+        }
+        state
     }
 
     /// Returns this state with a request as if it were approved, or else as if its user did not have

@@ -101,7 +101,13 @@ impl Client {
     }
 }
 
-fn matches(rule: &FilterRule, src: IpAddr, dst: IpAddr, protocol: &str, port: u16) -> bool {
+pub(super) fn matches(
+    rule: &FilterRule,
+    src: IpAddr,
+    dst: IpAddr,
+    protocol: &str,
+    port: u16,
+) -> bool {
     let number = if protocol == "tcp" { 6 } else { 17 };
     let has_protocol = rule.ip_proto.is_empty() || rule.ip_proto.contains(&number);
     rule.src_ips.iter().any(|entry| has(entry, src))

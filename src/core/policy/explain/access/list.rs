@@ -109,7 +109,7 @@ impl AccessList {
 }
 
 impl HostsReport {
-    fn of(hosts: &Hosts, table: &NodeTable) -> Self {
+    pub(super) fn of(hosts: &Hosts, table: &NodeTable) -> Self {
         let networks = if hosts.addresses.covers(internet()) {
             let mut texts = hosts.addresses.minus(internet()).texts();
             texts.push("autogroup:internet".to_owned());

@@ -1,0 +1,119 @@
+//! The access report: the people and tagged nodes to which the compiled rules give access.
+//!
+//! `selection` resolves the names of a query, `holders` finds the people and nodes in the sources of
+//! each selected permit, and `rows` describes their access. A report is complete or is refused.
+
+mod holders;
+mod rows;
+mod selection;
+mod types;
+
+use std::sync::Arc;
+
+use hydrascale_state::State;
+use hydrascale_types::{Meter, Timestamp};
+
+use self::holders::Holders;
+use self::rows::{Rows, SelectedPermit};
+use self::selection::Selection;
+pub use self::types::{AccessReport, HolderKind, ReportError, ReportQuery, ReportRow, Tenure};
+use super::hosts::HostResolver;
+use super::permits::{LOOKUP_STEPS, Permit};
+use super::region::{Hosts, Set as _};
+use crate::engine::Engine;
+use crate::sets::node_set::NodeSet;
+
+/// Maximum work of a report: a few seconds.
+const STEPS_MAX: u64 = 50_000_000;
+
+/// Subject of the message about an exceeded budget.
+const REPORT: &str = "the report";
+
+const UNREACHABLE: &str = "the destination has no active node, approved route or service, so no rule \
+    gives access to it at present";
+
+/// Reports the access at the time `now`. `engine` must be the engine of `state`.
+///
+/// # Errors
+/// A name in the query is unknown, or the report exceeds a budget.
+pub fn access_report(
+    engine: &Engine,
+    state: &State,
+    query: &ReportQuery,
+    now: Timestamp,
+) -> Result<AccessReport, ReportError> {
+    report(engine, state, &Selection::of(engine, state, query)?, now)
+}
+
+/// Returns what the rules for a group open, even while it has no members.
+///
+/// # Errors
+/// The result exceeds a budget.
+pub fn group_access(
+    engine: &Engine,
+    state: &State,
+    group: &str,
+    now: Timestamp,
+) -> Result<Vec<ReportRow>, ReportError> {
+    let selection =
+        Selection { group: Some(group.to_owned()), omits_members: true, ..Selection::default() };
+    Ok(report(engine, state, &selection, now)?.rows)
+}
+
+fn report(
+    engine: &Engine,
+    state: &State,
+    selection: &Selection,
+    now: Timestamp,
+) -> Result<AccessReport, ReportError> {
+    let steps = Meter::new("report_steps", STEPS_MAX);
+    let at = state.effective_now(now);
+    let nodes = state.nodes().filter(|node| node.has_access(at) && !state.lock().locks_out(node));
+    let active = NodeSet::of(nodes.filter_map(|node| engine.table.index(node.id)));
+    let mut resolver = HostResolver::new(engine, active.clone(), &steps);
+    let wanted = match &selection.destination {
+        Some((_, hosts)) => resolver.all().intersection(hosts),
+        None => resolver.all(),
+    };
+    let permits = selected_permits(engine, selection, &wanted, &mut resolver, &steps);
+    let mut holders = Holders::new(engine, state, selection, active, &steps);
+    holders.grant_requests(permits.iter().flat_map(|selected| &selected.sources).copied())?;
+    let mut rows = Rows::new(engine, state, selection, &wanted.nodes, &steps);
+    for selected in &permits {
+        for term in &selected.sources {
+            let sources = resolver.source(&selected.permit, *term);
+            rows.add(selected, *term, &holders.of_source(*term, &sources))?;
+        }
+    }
+    steps.charge(0, REPORT)?;
+    let is_unreachable = selection.destination.is_some() && wanted.is_empty();
+    let warnings = Vec::from_iter(is_unreachable.then(|| UNREACHABLE.to_owned()));
+    Ok(AccessReport { at, rows: rows.finish(), warnings })
+}
+
+/// Returns the permits that concern a selection. The list is incomplete if `steps` is exceeded.
+fn selected_permits<'a>(
+    engine: &'a Engine,
+    selection: &Selection,
+    wanted: &Hosts,
+    resolver: &mut HostResolver<'a>,
+    steps: &Meter,
+) -> Vec<SelectedPermit<'a>> {
+    let mut selected = Vec::new();
+    for mut permit in Permit::all(engine, steps).into_iter().take_while(|_| !steps.is_exceeded()) {
+        steps.add(permit.sources.len());
+        steps.add(permit.ports.iter().map(|open| open.ports.len()).sum());
+        let sources = selection.sources(engine, &permit);
+        if sources.is_empty() || !selection.narrow_to_port(&mut permit) {
+            continue;
+        }
+        let opened = resolver.destination(&permit);
+        let ranges = opened.addresses.ranges().len() + wanted.addresses.ranges().len();
+        steps.add(4 * opened.nodes.words().len() + LOOKUP_STEPS * ranges);
+        let hosts = Arc::new(opened.intersection(wanted));
+        if !hosts.is_empty() {
+            selected.push(SelectedPermit { permit, sources, hosts });
+        }
+    }
+    selected
+}

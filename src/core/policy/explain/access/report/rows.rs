@@ -1,0 +1,299 @@
+//! The rows of a report.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use hydrascale_proto::state::v1::AccessState;
+use hydrascale_state::{State, User};
+use hydrascale_types::{Meter, NodeId, OverBudget, Timestamp};
+use ipnet::IpNet;
+
+use super::super::list::HostsReport;
+use super::super::permits::{Permit, Spellings, named_term};
+use super::super::region::{Hosts, Owners};
+use super::holders::{Holder, Membership};
+use super::selection::Selection;
+use super::{HolderKind, REPORT, ReportRow, Tenure};
+use crate::budget::strings_bytes;
+use crate::document::localpart_domain;
+use crate::engine::Engine;
+use crate::explain::Connection;
+use crate::plan::term::TermNo;
+use crate::requestable::user_of_party;
+use crate::selector::Selector;
+use crate::selector::owner::Owner;
+use crate::sets::address_set::AddressSet;
+use crate::sets::node_set::NodeSet;
+use crate::sets::ports::TCP;
+
+/// Maximum memory of the rows, enough for more than 100,000.
+const BYTES_MAX: u64 = 128 << 20;
+
+const SSH: Connection = Connection { port: Some(22), protocol: Some(TCP) };
+
+/// A permit, with the sources and the hosts that a query selects.
+pub(super) struct SelectedPermit<'a> {
+    pub(super) permit: Permit<'a>,
+    pub(super) sources: Vec<TermNo>,
+    pub(super) hosts: Arc<Hosts>,
+}
+
+/// Rows under construction.
+pub(super) struct Rows<'a> {
+    engine: &'a Engine,
+    state: &'a State,
+    selection: &'a Selection,
+    /// Nodes of the queried destination.
+    wanted: &'a NodeSet,
+    steps: &'a Meter,
+    bytes: Meter,
+    spellings: Spellings<'a>,
+    /// Hosts at which each holder has, or may request, the port of SSH.
+    ssh_ports: BTreeMap<Holder, Vec<Arc<Hosts>>>,
+    /// Nodes that run Tailscale SSH.
+    ssh_servers: NodeSet,
+    list: Vec<ReportRow>,
+}
+
+impl<'a> Rows<'a> {
+    pub(super) fn new(
+        engine: &'a Engine,
+        state: &'a State,
+        selection: &'a Selection,
+        wanted: &'a NodeSet,
+        steps: &'a Meter,
+    ) -> Self {
+        let servers = state.nodes().filter(|node| !node.hostinfo.ssh_host_keys.is_empty());
+        Self {
+            engine,
+            state,
+            selection,
+            wanted,
+            steps,
+            bytes: Meter::new("report_bytes", BYTES_MAX),
+            spellings: Spellings::of(engine.document()),
+            ssh_ports: BTreeMap::new(),
+            ssh_servers: NodeSet::of(servers.filter_map(|node| engine.table.index(node.id))),
+            list: Vec::new(),
+        }
+    }
+
+    /// Adds a row for each holder in a source of a permit. Ports must be added before SSH logins.
+    pub(super) fn add(
+        &mut self,
+        selected: &SelectedPermit<'_>,
+        term: TermNo,
+        holders: &BTreeMap<Holder, Membership>,
+    ) -> Result<(), OverBudget> {
+        self.steps.charge(holders.len(), REPORT)?;
+        let Some((source, postures)) =
+            named_term(self.engine, term).filter(|_| !holders.is_empty())
+        else {
+            return Ok(());
+        };
+        let permit = &selected.permit;
+        let common = self.describe_rule(permit, source, postures);
+        self.bytes.charge(row_bytes(&common), REPORT)?;
+        let is_shared = permit.destination.owners() == Owners::Any;
+        let shared_names = is_shared.then(|| self.host_names(&selected.hosts));
+        let opens_ssh = permit.ports.iter().any(|open| SSH.is_within(open.protocol, &open.ports));
+        for (holder, membership) in holders {
+            let Some((devices, hosts)) = self.ends(selected, holder, membership) else { continue };
+            let mut row = ReportRow { devices, ..common.clone() };
+            if self.selection.group.is_none() || *holder == Holder::Group {
+                row.hosts = shared_names.clone().unwrap_or_else(|| self.host_names(&hosts));
+            }
+            self.describe_holder(&mut row, holder);
+            self.describe_tenure(&mut row, holder, source, membership);
+            if !self.describe_login(&mut row, holder, permit, &hosts) {
+                self.steps.charge(row_bytes(&row), REPORT)?;
+                continue;
+            }
+            if opens_ssh {
+                self.ssh_ports.entry(holder.clone()).or_default().push(hosts);
+            }
+            self.bytes.charge(row_bytes(&row), REPORT)?;
+            self.steps.charge(1, REPORT)?;
+            self.list.push(row);
+        }
+        Ok(())
+    }
+
+    pub(super) fn finish(mut self) -> Vec<ReportRow> {
+        self.list.sort_by_cached_key(|row| (row.kind, row.name.clone()));
+        self.list
+    }
+
+    /// Returns the names of a holder's nodes and the hosts that they reach; `None` if they reach no
+    /// other host.
+    fn ends(
+        &self,
+        selected: &SelectedPermit<'_>,
+        holder: &Holder,
+        membership: &Membership,
+    ) -> Option<(Vec<String>, Arc<Hosts>)> {
+        let table = &self.engine.table;
+        let hosts = match (selected.permit.destination.owners(), holder) {
+            (Owners::Any, _) => Arc::clone(&selected.hosts),
+            (_, Holder::User(user)) => {
+                let owned = table.owned(*user).iter().copied();
+                let own = NodeSet::of(owned.filter(|index| selected.hosts.nodes.contains(*index)));
+                self.steps.add(own.words().len());
+                (!own.is_empty()).then(|| Hosts::of_nodes(own))?
+            }
+            (_, Holder::Group) if self.selection.destination.is_none() => Arc::default(),
+            _ => return None,
+        };
+        let is_only_host = |index: usize| {
+            hosts.nodes.contains(index) && hosts.addresses.is_empty() && hosts.nodes.len() == 1
+        };
+        let others = membership.nodes.iter().filter(|index| !is_only_host(**index));
+        let nodes = others.filter_map(|index| table.node(*index));
+        let devices = Vec::from_iter(nodes.map(|node| self.node_name(node.id)));
+        (devices.is_empty() == membership.nodes.is_empty()).then_some((devices, hosts))
+    }
+
+    fn describe_rule(
+        &self,
+        permit: &Permit<'_>,
+        source: &Selector,
+        postures: &[String],
+    ) -> ReportRow {
+        let via = permit.destination.via;
+        let notes = [
+            (!postures.is_empty()).then(|| format!("needs {}", postures.join(" or "))),
+            (!via.is_empty()).then(|| format!("via {}", via.join(" or "))),
+            permit.needs_check().then(|| "needs an SSH check".to_owned()),
+        ];
+        ReportRow {
+            rule: permit.rule.to_string(),
+            line: permit.line(self.engine.document()),
+            source: self.spellings.get(source).to_owned(),
+            destination: self.spellings.get(permit.destination.selector).to_owned(),
+            ports: permit.services(self.steps).texts(),
+            ssh_users: permit.login_users(self.engine.document()).to_vec(),
+            notes: notes.into_iter().flatten().collect(),
+            ..ReportRow::default()
+        }
+    }
+
+    fn describe_holder(&self, row: &mut ReportRow, holder: &Holder) {
+        (row.kind, row.id, row.name) = match holder {
+            Holder::Group => (HolderKind::Group, String::new(), row.source.clone()),
+            Holder::User(id) => {
+                let name = self.user(holder).map(User::login_name).unwrap_or_default();
+                (HolderKind::User, id.to_string(), name)
+            }
+            Holder::Node(id) => (HolderKind::Node, id.to_string(), self.node_name(*id)),
+            Holder::Subnets(subnets) => (HolderKind::Subnet, String::new(), subnets.clone()),
+        };
+        if row.kind == HolderKind::User && row.devices.is_empty() {
+            row.notes.push("no active device".to_owned());
+        }
+    }
+
+    fn describe_tenure(
+        &self,
+        row: &mut ReportRow,
+        holder: &Holder,
+        source: &Selector,
+        membership: &Membership,
+    ) {
+        let (Some(user), Selector::Group(name)) = (self.user(holder), source) else {
+            return;
+        };
+        if membership.needs_request {
+            let group = self.state.requestable_group(name);
+            let parties = group.into_iter().flat_map(|group| &group.approvers);
+            row.access = Tenure::Requestable;
+            row.approvers.extend(parties.filter_map(|party| match user_of_party(party) {
+                Some(id) => self.state.user(id).map(|approver| approver.login_name()),
+                None => Some(party.clone()),
+            }));
+            return;
+        }
+        let mut active =
+            user.access.iter().filter(|request| request.state() == AccessState::Active);
+        let Some(request) = active.find(|request| request.group == *name) else {
+            return;
+        };
+        let names = &self.engine.document().names;
+        self.steps.add(names.groups.get(name).map_or(0, Vec::len));
+        if !Owner::User(user).matches(source, names, &self.engine.table.users) {
+            row.access = Tenure::Temporary;
+            row.approvers.push(request.decided_by.clone());
+            row.until = Some(Timestamp::from_unix_ms(request.until_ms));
+        }
+    }
+
+    /// Completes the row of an SSH rule. Returns false if the rule gives the holder no account.
+    fn describe_login(
+        &self,
+        row: &mut ReportRow,
+        holder: &Holder,
+        permit: &Permit<'_>,
+        hosts: &Hosts,
+    ) -> bool {
+        let Some(login) = permit.login.filter(|_| *holder != Holder::Group) else {
+            return true;
+        };
+        let own = self.user(holder).and_then(|user| login.localpart(&self.engine.table, user.id));
+        row.ssh_users.retain(|user| localpart_domain(user).is_none());
+        row.ssh_users.extend(own.map(str::to_owned));
+        let opened = self.ssh_ports.get(holder).map_or(&[][..], Vec::as_slice);
+        self.steps.add(opened.len() * (1 + hosts.nodes.words().len() / 8));
+        // The report on a group does not read the other rules of its members.
+        if self.selection.group.is_none()
+            && !opened.iter().any(|open| open.nodes.intersects(&hosts.nodes))
+        {
+            row.notes.push("port 22 is closed".to_owned());
+        }
+        if !self.ssh_servers.intersects(&hosts.nodes) {
+            row.notes.push("Tailscale SSH is off".to_owned());
+        }
+        !row.ssh_users.is_empty()
+    }
+
+    fn host_names(&self, hosts: &Hosts) -> Vec<String> {
+        let table = &self.engine.table;
+        let mut names = match &self.selection.destination {
+            Some((name, _)) if hosts.nodes == *self.wanted && hosts.nodes.len() > 1 => {
+                vec![name.clone()]
+            }
+            _ => table.nodes_at(&hosts.nodes).map(|node| self.node_name(node.id)).collect(),
+        };
+        if !hosts.addresses.is_empty() {
+            let mut services = BTreeSet::new();
+            let mut named = Vec::new();
+            for hosted in self.engine.services() {
+                for ip in
+                    hosted.service.addresses.iter().filter(|ip| hosts.addresses.contains(**ip))
+                {
+                    services.insert(hosted.service.name.clone());
+                    named.push(IpNet::from(*ip));
+                }
+            }
+            let addresses = hosts.addresses.minus(&AddressSet::of(named));
+            names.extend(services);
+            names.extend(HostsReport::of(&Hosts { addresses, ..Hosts::default() }, table).networks);
+            self.steps.add(self.engine.plan.services.len());
+        }
+        self.steps.add(4 * names.len());
+        names
+    }
+
+    fn node_name(&self, id: NodeId) -> String {
+        self.state.node(id).map(|node| node.given_name.clone()).unwrap_or_default()
+    }
+
+    fn user(&self, holder: &Holder) -> Option<&User> {
+        let Holder::User(id) = holder else { return None };
+        self.engine.table.users.user(*id)
+    }
+}
+
+fn row_bytes(row: &ReportRow) -> usize {
+    let lists = [&row.devices, &row.hosts, &row.ports, &row.ssh_users, &row.notes, &row.approvers];
+    let texts = lists.into_iter().flatten().chain([&row.name, &row.source, &row.destination]);
+    size_of::<ReportRow>() + strings_bytes(texts)
+}
