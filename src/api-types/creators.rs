@@ -21,6 +21,7 @@ pub const GET_LINEAGE: Endpoint<NoBody, LineageResponse, 1> =
 
 pub const REVOKE_STOLEN: Endpoint<RevokeRequest, RevokeResponse, 1> =
     Endpoint::v1(Post, "/credential/{entity}/revoke", Write(AuthKeys), "credential.revoke_stolen")
+        .with_dry_run_response()
         .sentence("revoked", "revoke % as stolen")
         .openapi("revokeStolenCredential", "Revoke a credential and all that descends from it")
         .parameters(&[path("entity", Text, ENTITY)]);
@@ -48,6 +49,7 @@ pub const LIST_LEFTOVERS: Endpoint<NoBody, LeftoversResponse, 1> =
 
 pub const OFFBOARD_USER: Endpoint<OffboardRequest, OffboardResponse, 1> =
     Endpoint::v1(Post, "/user/{id}/offboard", Write(Users), "user.offboard")
+        .with_dry_run_response()
         .sentence("completed", "complete the off-boarding of %")
         .openapi(
             "offboardUser",

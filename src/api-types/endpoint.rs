@@ -7,10 +7,12 @@ use std::any::TypeId;
 use std::fmt::Display;
 use std::marker::PhantomData;
 
+use hydrascale_state::rights::Area::{Cluster, Secrets, Settings};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa::openapi::{RefOr, Schema};
 
+use crate::Permission::{Operate, Write};
 use crate::parameter::{Parameter, Place};
 use crate::{Call, Permission};
 
@@ -64,6 +66,9 @@ pub struct Route {
     /// True if it needs the rights of an operator, but concerns one tailnet. An additional tailnet
     /// has no other route that needs these rights.
     pub is_in_every_tailnet: bool,
+    /// True if a dry run includes the response. It must have no secret, no random value and not the
+    /// current time, because the fingerprint covers it.
+    pub has_dry_run_response: bool,
     pub is_deprecated: bool,
 }
 
@@ -165,6 +170,7 @@ impl<Request, Response, const PLACEHOLDERS: usize> Endpoint<Request, Response, P
             is_expensive: false,
             works_without_leader: false,
             is_in_every_tailnet: false,
+            has_dry_run_response: false,
             is_deprecated: false,
         };
         let bodies = PhantomData;
@@ -251,6 +257,11 @@ impl<Request, Response, const PLACEHOLDERS: usize> Endpoint<Request, Response, P
         self
     }
 
+    pub(crate) const fn with_dry_run_response(mut self) -> Self {
+        self.route.has_dry_run_response = true;
+        self
+    }
+
     pub(crate) const fn deprecated(mut self) -> Self {
         self.route.is_deprecated = true;
         self
@@ -271,6 +282,17 @@ const fn count_placeholders(path: &[u8]) -> usize {
 }
 
 impl Route {
+    /// Returns true if the route changes a tailnet, and does so only with commands.
+    pub const fn supports_dry_run(&self) -> bool {
+        let is_of_cluster = matches!(self.permission, Write(Cluster | Secrets));
+        // An additional tailnet deletes itself with a command of the first tailnet.
+        let is_outside_log = matches!(self.permission, Operate(area) if !matches!(area, Settings));
+        self.permission.has_effect()
+            && !is_of_cluster
+            && !is_outside_log
+            && !matches!(self.method, Method::Get)
+    }
+
     /// Returns the prefix and the path, in which `values` replace the placeholders in order.
     pub fn fill(&self, values: impl IntoIterator<Item = String>) -> String {
         let mut values = values.into_iter();

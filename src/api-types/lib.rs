@@ -15,6 +15,7 @@ pub mod certificate;
 pub mod cluster;
 pub mod creators;
 pub mod dns;
+pub mod dry_run;
 mod endpoint;
 pub mod health;
 pub mod hujson_format;

@@ -59,6 +59,7 @@ pub const PREVIEW_PRUNE: Endpoint<NoBody, PrunePreview> =
 
 pub const PRUNE_NODES: Endpoint<PruneRequest, PruneResponse> =
     Endpoint::v1(Post, "/node/prune", Write(Devices), "node.prune")
+        .with_dry_run_response()
         .sentence("cleaned", "clean up nodes")
         .openapi("pruneNodes", "Delete nodes that are still absent")
         .validated_field("body.nodeIds")

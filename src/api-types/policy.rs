@@ -10,6 +10,7 @@ use utoipa::ToSchema;
 
 use crate::Method::{Get, Post, Put};
 use crate::Permission::{Read, Write};
+use crate::dry_run::DryRun;
 use crate::parameter::Kind::{Id, Text};
 use crate::parameter::{Parameter, header, path, query};
 use crate::schema::Time;
@@ -156,5 +157,8 @@ pub struct AccessResponse(pub AccessList);
 pub struct Preview {
     pub gained: AccessList,
     pub lost: AccessList,
+    /// All effects; absent in the response of version 0.1.0.
+    #[serde(default, rename = "dryRun")]
+    pub dry_run: Option<DryRun>,
     pub warnings: Vec<String>,
 }

@@ -3,9 +3,12 @@
 
 #![expect(dead_code, reason = "only the schemas of these types are used")]
 
+mod effects;
+
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
+pub(crate) use self::effects::Effects;
 use crate::v2::devices::{DeviceJson, DevicesResponse};
 use crate::{cluster, policy};
 
@@ -301,7 +304,9 @@ struct CitedRule {
 
 /// Effect of a policy, compared with the one in force.
 #[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
 struct Preview {
+    dry_run: Option<crate::dry_run::DryRun>,
     gained: AccessList,
     lost: AccessList,
     warnings: Vec<String>,

@@ -65,6 +65,7 @@ pub const RESTORE_USER: Endpoint<NoBody, UserResponse, 1> =
 
 pub const LINK_USERS: Endpoint<LinkRequest, LinkResponse> =
     Endpoint::v1(Post, "/user/link", Write(Users), "user.link")
+        .with_dry_run_response()
         .sentence("linked", "link %")
         .openapi(
             "linkUsers",

@@ -132,8 +132,8 @@ impl ApiState {
 
     /// Waits until an expensive request of this tailnet may run. They run one at a time and with
     /// pauses, so that its callers together use only a part of one processor.
-    pub(super) async fn wait_for_turn(&self, route: &Route) -> Option<Turn<'_>> {
-        let additional = self.additional.as_ref().filter(|_| route.is_expensive)?;
+    pub(super) async fn wait_for_turn(&self) -> Option<Turn<'_>> {
+        let additional = self.additional.as_ref()?;
         let pause_end = additional.pause_end.lock().await;
         if *pause_end > Instant::now() {
             sleep_until(*pause_end).await;

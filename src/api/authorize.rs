@@ -19,6 +19,7 @@ use hydrascale_types::{NodeId, UserId};
 
 use super::call::Call;
 use super::caller::Caller;
+use super::dry_run;
 use super::error::{ApiError, ErrorKind};
 use super::state::ApiState;
 
@@ -39,6 +40,7 @@ pub(super) async fn run(
     let parameters = request.extract_parts::<RawPathParams>().await.ok();
     let target = describe_target(attempt, action, parameters.as_ref());
     let source = request.extensions().get::<ClientAddress>();
+    let is_dry_run = dry_run::is_requested(route, request.extensions());
     let event = AuditEvent {
         actor: caller.name.clone(),
         source: source.map(|address| address.0),
@@ -53,7 +55,7 @@ pub(super) async fn run(
     let response = match allowed {
         Err(error) => error.into_response(),
         Ok(()) => {
-            if matches!(permission, Operate(_)) {
+            if matches!(permission, Operate(_)) && !is_dry_run {
                 cluster.audit_request(&event).await;
             }
             let call = Call::new(api, route, attempt, caller, &event, &request);
@@ -67,6 +69,11 @@ pub(super) async fn run(
     }
     let status = response.status();
     match response.extensions().get::<ApiError>() {
+        // Like a read, a dry run is recorded only if its caller lacks a right.
+        Some(error) if is_dry_run && error.kind() == ErrorKind::Forbidden => {
+            cluster.audit_refusal(event, &format!("in a dry run: {error}"));
+        }
+        _ if is_dry_run => {}
         Some(error) if error.is_audited_with_text() => {
             cluster.audit_refusal(event, &error.to_string());
         }

@@ -3,6 +3,7 @@
 //! The cluster's handle is private to this module, so a handler cannot propose as the system. No
 //! method may return the handle or the [`ApiState`].
 
+mod copy;
 mod operations;
 mod reads;
 
@@ -17,6 +18,7 @@ use hydrascale_proto::state::v1::Done;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::{Part, State};
 
+pub(super) use self::copy::StateCopy;
 use super::additional::Operator;
 use super::body::{Params, query_pairs};
 use super::caller::Caller;
@@ -29,6 +31,8 @@ pub(super) struct Call {
     api: ApiState,
     route: &'static Route,
     attempt: Arc<Attempt>,
+    /// Set in a dry run.
+    copy: Option<Arc<StateCopy>>,
     caller: Caller,
     is_operator: bool,
     event: AuditEvent,
@@ -49,6 +53,7 @@ impl Call {
             api: api.clone(),
             route,
             attempt: Arc::clone(attempt),
+            copy: None,
             caller: caller.clone(),
             is_operator: request.extensions().get::<Operator>().is_some(),
             event: event.clone(),
@@ -60,7 +65,12 @@ impl Call {
     /// Proposes a command with its audit record. Apply keeps it within the caller's authority.
     pub(super) async fn propose(&self, op: impl Into<Op>) -> Result<Done, ProposeError> {
         let caller = self.caller.for_commands(self.route, &self.headers);
-        Box::pin(self.attempt.propose_for(caller, op.into(), &self.event)).await
+        let op: Op = op.into();
+        let Some(copy) = &self.copy else {
+            return Box::pin(self.attempt.propose_for(caller, op, &self.event)).await;
+        };
+        let event = self.event.clone();
+        Box::pin(copy.apply(self.now(), move |sandbox| sandbox.apply_for(caller, op, &event))).await
     }
 
     /// Sets the audit target of the following proposals. The default describes the path.

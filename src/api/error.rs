@@ -9,6 +9,7 @@ use axum::http::header::{CONNECTION, CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
+use hydrascale_api_types::dry_run::DryRun;
 use hydrascale_cluster::{ProposeError, ReadError};
 use hydrascale_net::retry_after::retry_after;
 use hydrascale_proto::state::v1::{Refusal, RefusalCode};
@@ -34,7 +35,7 @@ pub(super) enum ErrorKind {
     MethodNotAllowed,
     /// The object already exists, or belongs to another owner.
     Conflict,
-    /// `If-Match` does not match the current version.
+    /// `If-Match` or `If-Effects` is outdated.
     PreconditionFailed,
     /// The body is larger than allowed.
     TooLarge,
@@ -85,6 +86,8 @@ pub(super) struct ApiError {
     is_precondition: bool,
     /// True if the audit log gets the text: no address is left, or a valid name is taken.
     has_safe_text: bool,
+    /// New effects of a request whose fingerprint is outdated.
+    pub(super) dry_run: Option<Box<DryRun>>,
 }
 
 impl ApiError {
@@ -100,6 +103,7 @@ impl ApiError {
             location: None,
             is_precondition: false,
             has_safe_text: false,
+            dry_run: None,
         }
     }
 
@@ -115,6 +119,10 @@ impl ApiError {
     pub(super) fn at(mut self, location: impl Into<String>) -> Self {
         self.location = Some(location.into());
         self
+    }
+
+    pub(super) fn with_dry_run(self, dry_run: DryRun) -> Self {
+        Self { dry_run: Some(Box::new(dry_run)), ..self }
     }
 
     /// Returns the text, preceded by the invalid part of the request if that is known.
@@ -231,6 +239,8 @@ pub(super) struct Problem {
     code: u8,
     message: String,
     details: [Value; 0],
+    #[serde(rename = "dryRun", skip_serializing_if = "Option::is_none")]
+    dry_run: Option<DryRun>,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -260,6 +270,7 @@ impl IntoResponse for ApiError {
             errors,
             code,
             details: [],
+            dry_run: self.dry_run.map(|dry_run| *dry_run),
         };
         let mut response = (status, for_the_log, Json(problem)).into_response();
         let headers = response.headers_mut();

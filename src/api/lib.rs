@@ -17,6 +17,7 @@ mod body;
 mod call;
 mod caller;
 mod credential;
+mod dry_run;
 mod error;
 mod expiry;
 mod front;
@@ -158,9 +159,13 @@ async fn respond(
     next: Next,
 ) -> Response {
     let (parts, body) = request.into_parts();
-    let route = route.and_then(|route| api.check_route(route, &parts.extensions));
+    let route = route
+        .and_then(|route| api.check_route(route, &parts.extensions))
+        .and_then(|route| dry_run::check_request(route, &parts).map(|()| route));
     let known = route.as_ref().ok().copied();
-    let tentative = || tentative::start(api, known?);
+    // A dry run proposes nothing that could confirm its state.
+    let executed = known.filter(|route| !dry_run::is_requested(route, &parts.extensions));
+    let tentative = || tentative::start(api, executed?);
     let identity = match identify(api, &parts, known, tentative).await {
         Ok(identity) => identity,
         Err(error) => return refuse(api, &parts, error),
@@ -196,17 +201,20 @@ async fn serve(
     let caller = Box::pin(caller.with_owned_tags(&api.cluster, &attempt.state_for([]))).await;
     let (parts, body) = request.into_parts();
     api.record_visit(route, &parts.extensions).await;
+    let is_expensive = route.is_expensive || dry_run::computes_effects(route, &parts);
     let mut request = Request::from_parts(parts, body);
     let recipient = Recipient::of(&request);
     let handle = |request| authorize::run(api, &attempt, &caller, route, request, next);
     let run = Box::pin(async {
-        let waiting_body = api.receive_body(route, &caller, &mut request).await;
-        let _turn = api.wait_for_turn(route).await;
-        drop(waiting_body);
+        let _turn = if is_expensive {
+            let _waiting_body = api.receive_body(route, &caller, &mut request).await;
+            api.wait_for_turn().await
+        } else {
+            None
+        };
         recheck::run(api, &caller, request, handle).await
     });
-    let response =
-        api.limits.run(&api.limited_at(route, &caller.name), route.is_expensive, run).await;
+    let response = api.limits.run(&api.limited_at(route, &caller.name), is_expensive, run).await;
     api.charge(&recipient, response)
 }
 

@@ -47,6 +47,10 @@ const API_V2: Api = Api {
     error_schema: BodySchema::of::<ErrorBody>,
 };
 
+const DRY_RUNS: &str = "If you send a request to its dry run path, nothing changes, and the \
+    response is a DryRun. Send its fingerprint with the real request as the header If-Effects, to \
+    get status 412 if the effects have changed.";
+
 /// Document with its encodings.
 struct Document {
     value: Value,
@@ -113,7 +117,7 @@ fn document(api: &Api) -> Value {
     }
     json!({
         "openapi": "3.1.0",
-        "info": {"title": "Hydrascale API", "version": version, "description": api.description},
+        "info": {"title": "Hydrascale API", "version": version, "description": format!("{} {DRY_RUNS}", api.description)},
         "security": [{"bearer": []}],
         "paths": paths,
         "components": {

@@ -10,6 +10,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, on};
 use axum::{Json, Router};
 use futures::future::BoxFuture;
+use hydrascale_api_types::dry_run::{DRY_RUN, IF_EFFECTS};
 use hydrascale_api_types::{Endpoint, Method, Route};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -18,7 +19,7 @@ use super::body::RawBody;
 use super::call::Call;
 use super::error::{self, ApiError, ApiResult, ErrorKind};
 use super::state::ApiState;
-use super::{v1_routes, v2};
+use super::{dry_run, v1_routes, v2};
 
 /// Routes of both APIs, in the order in which they were added.
 pub(super) static SERVED: LazyLock<Vec<Route>> =
@@ -28,7 +29,7 @@ pub(super) static SERVED: LazyLock<Vec<Route>> =
 pub(super) type Path<const N: usize> = [String; N];
 
 /// Handler without its types, so that the router's code is compiled once for all endpoints.
-type Handler =
+pub(super) type Handler =
     Arc<dyn Fn(Call, Vec<String>, Body) -> BoxFuture<'static, ApiResult<Response>> + Send + Sync>;
 
 /// Endpoints with their handlers.
@@ -83,7 +84,16 @@ impl Routes {
             let missing = || ApiError::new(ErrorKind::Internal, "the request was not authorized");
             let call = request.extensions_mut().remove::<Call>().ok_or_else(missing)?;
             let values = path.iter().map(|(_, value)| value.to_owned()).collect();
-            handler(call, values, request.into_body()).await
+            let is_dry_run = dry_run::is_requested(call.route(), request.extensions());
+            let fingerprint = request.headers_mut().remove(IF_EFFECTS);
+            let body = request.into_body();
+            match fingerprint {
+                _ if is_dry_run => Box::pin(dry_run::respond(&handler, call, values, body)).await,
+                Some(expected) => {
+                    Box::pin(dry_run::execute_if(expected, &handler, call, values, body)).await
+                }
+                None => handler(call, values, body).await,
+            }
         };
         let method = match route.method {
             Method::Get => MethodFilter::GET,
@@ -92,6 +102,10 @@ impl Routes {
             Method::Patch => MethodFilter::PATCH,
             Method::Delete => MethodFilter::DELETE,
         };
+        if route.method != Method::Get {
+            let path = format!("{DRY_RUN}{}", route.path);
+            self.router = self.router.route(&path, on(method, handler.clone()));
+        }
         self.router = self.router.route(route.path, on(method, handler));
         self.routes.push(route);
         self
@@ -115,7 +129,12 @@ pub(super) fn find(method: &str, matched: Option<&str>) -> Result<&'static Route
     let method = if method == "HEAD" { "GET" } else { method };
     let mut of_path = SERVED
         .iter()
-        .filter(|route| matched.strip_prefix(route.prefix) == Some(route.path))
+        .filter(|route| {
+            matched
+                .strip_prefix(route.prefix)
+                .map(|path| path.strip_prefix(DRY_RUN).unwrap_or(path))
+                == Some(route.path)
+        })
         .peekable();
     of_path.peek().ok_or_else(error::no_such_route)?;
     let route = of_path.find(|route| route.method.as_str() == method);

@@ -3,6 +3,7 @@
 use std::fmt::{Display, Write as _};
 use std::marker::PhantomData;
 
+use crate::dry_run::{DRY_RUN, DryRun};
 use crate::parameter::Place;
 use crate::{Method, Route};
 
@@ -42,10 +43,21 @@ impl<Request, Response> Call<Request, Response> {
         self.append("consistency", "stale")
     }
 
+    /// Returns the dry run of this request.
+    pub fn dry_run(&self) -> Call<Request, DryRun> {
+        let mut uri = self.uri.clone();
+        uri.insert_str(self.route.prefix.len(), DRY_RUN);
+        Call { route: self.route, uri, bodies: PhantomData }
+    }
+
     fn append(mut self, name: &str, value: &str) -> Self {
         let separator = if self.uri.contains('?') { '&' } else { '?' };
         self.uri = format!("{}{separator}{name}={value}", self.uri);
         self
+    }
+
+    pub const fn route(&self) -> &Route {
+        &self.route
     }
 
     pub const fn method(&self) -> Method {
@@ -83,5 +95,6 @@ mod tests {
         assert_eq!(list.uri(), "/api/v1/node?user=a%26b&consistency=stale");
         let keys = v2::keys::LIST_KEYS.call([&"-"]);
         assert_eq!(keys.uri(), "/api/v2/tailnet/-/keys");
+        assert_eq!(nodes::DELETE_NODE.call([&7]).dry_run().uri(), "/api/v1/dry-run/node/7");
     }
 }

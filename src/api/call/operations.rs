@@ -9,13 +9,14 @@ use hydrascale_api_types::migration::document::Document;
 use hydrascale_api_types::migration::report::Report;
 use hydrascale_cluster::{BackupBytes, Cluster, Limit, MemberChange};
 use hydrascale_migration::ImportError;
+use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self as pb, CreateOauthClient, RecordJoinToken};
 use hydrascale_raft::{KeyId, SealingKeys};
 use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::{RestorePlan, State, state_changed, tailnet_not_found};
 use hydrascale_types::{ReplicaId, TailnetId};
 
-use super::Call;
+use super::{Call, StateCopy};
 use crate::error::{ApiError, ApiResult, ErrorKind};
 use crate::v1::tailnets::first_is_fixed;
 
@@ -26,7 +27,9 @@ impl Call {
     /// Returns the cluster operations. Fails unless the route needs the rights of an operator and
     /// has already recorded the request.
     pub(crate) fn operations(&self) -> ApiResult<Operations<'_>> {
-        if !matches!(self.route.permission, Operate(Area::Cluster | Area::Secrets)) {
+        if self.is_dry_run()
+            || !matches!(self.route.permission, Operate(Area::Cluster | Area::Secrets))
+        {
             let detail = format!("{} is not declared as a cluster operation", self.route.action);
             return Err(ApiError::new(ErrorKind::Internal, detail));
         }
@@ -40,6 +43,9 @@ impl Call {
         op: CreateOauthClient,
     ) -> ApiResult<()> {
         self.caller.require(Rights::write(Area::Tailnets), self.route.action)?;
+        if let Some(copy) = &self.copy {
+            return Box::pin(self.apply_to_copy(copy, id, op.into())).await;
+        }
         if !(self.attempt.confirm().await? && self.attempt.is_current()) {
             return Err(state_changed().into());
         }
@@ -52,7 +58,24 @@ impl Call {
     pub(crate) async fn delete_own_tailnet(&self) -> ApiResult<()> {
         self.caller.require(Rights::ALL, self.route.action)?;
         let additional = self.api.additional.as_ref().ok_or_else(first_is_fixed)?;
+        if let Some(copy) = &self.copy {
+            let op = pb::DeleteTailnet { id: self.state().id().0, force: false };
+            return Box::pin(self.apply_to_copy(copy, TailnetId::FIRST, op.into())).await;
+        }
         (additional.delete)(self.caller.name.clone()).await?;
+        Ok(())
+    }
+
+    /// Applies a command of another tailnet in a dry run.
+    async fn apply_to_copy(&self, copy: &Arc<StateCopy>, id: TailnetId, op: Op) -> ApiResult<()> {
+        let (own, event) = (self.state().id(), self.event.clone());
+        copy.apply(self.now(), move |sandbox| {
+            sandbox.enter(id);
+            let result = sandbox.apply_for(pb::Caller::default(), op, &event);
+            sandbox.enter(own);
+            result
+        })
+        .await?;
         Ok(())
     }
 }

@@ -21,6 +21,7 @@ use hydrascale_webhooks::WebhookOptions;
 use tokio::sync::Mutex;
 
 use super::Call;
+use crate::blocking::run_blocking;
 use crate::error::{ApiError, ApiResult, ErrorKind};
 use crate::v1::inventory::Chunks;
 use crate::v1::node_list::NodeList;
@@ -34,11 +35,20 @@ impl Call {
 
     /// Returns the newest state of this replica, which includes the proposals of this call.
     pub(crate) fn newest_state(&self) -> Arc<State> {
-        self.whole_cluster().state()
+        match &self.copy {
+            Some(copy) => copy.current().state(),
+            None => self.whole_cluster().state(),
+        }
     }
 
     /// Returns the newest state with its compiled policy.
     pub(crate) async fn netmap_input(&self) -> ApiResult<Arc<NetmapInput>> {
+        if let Some(copy) = self.copy.clone() {
+            return run_blocking(move || {
+                Arc::new(copy.current().netmap_input(copy.original_input()))
+            })
+            .await;
+        }
         let (index, _) = self.whole_cluster().changed();
         let stops =
             || ApiError::new(ErrorKind::Unavailable, "this replica is stopping; use another");
@@ -80,7 +90,17 @@ impl Call {
 
     pub(crate) async fn policy(&self, state: &State) -> ParsedPolicy {
         self.depend_on([Part::POLICY]);
-        self.api.cluster.policy(state).await
+        self.parse_policy(state).await
+    }
+
+    async fn parse_policy(&self, state: &State) -> ParsedPolicy {
+        let Some(copy) = self.copy.clone() else {
+            return self.api.cluster.policy(state).await;
+        };
+        // The replica's cache must keep the policy in force.
+        let owned = Arc::new(state.clone());
+        let parsed = run_blocking(move || copy.current().policy(&owned)).await;
+        parsed.unwrap_or_else(|_| ParsedPolicy::of(state, None))
     }
 
     pub(crate) async fn address_pools(
@@ -95,7 +115,10 @@ impl Call {
     }
 
     pub(crate) fn tailnets(&self) -> Arc<Tailnets> {
-        self.whole_cluster().tailnets()
+        match &self.copy {
+            Some(copy) => Arc::new(copy.current().tailnets()),
+            None => self.whole_cluster().tailnets(),
+        }
     }
 
     pub(crate) fn replica_id(&self) -> ReplicaId {
@@ -121,7 +144,7 @@ impl Call {
 
     /// Returns the findings about DNS profiles.
     pub(crate) async fn profile_warnings(&self, state: &State) -> Vec<Finding> {
-        crate::v1::dns::profile_warnings(&self.api.cluster, state).await
+        crate::v1::dns::profile_warnings(state, self.parse_policy(state)).await
     }
 
     pub(crate) fn conflicts(&self) -> ClusterConflicts {

@@ -18,7 +18,7 @@ use crate::caller::Caller;
 use crate::state::ApiState;
 
 impl ApiState {
-    /// Buffers the body of a request that needs a turn, and returns its share in the tailnet's budget.
+    /// Buffers the body of an expensive request, and returns its share in the tailnet's budget.
     /// If the body is too long or incomplete, the handler gets an error when it reads it.
     pub(crate) async fn receive_body(
         &self,
@@ -26,7 +26,7 @@ impl ApiState {
         caller: &Caller,
         request: &mut Request,
     ) -> Option<Charge> {
-        let needs_turn = self.additional.is_some() && route.is_expensive;
+        let needs_turn = self.additional.is_some();
         let needs_body = !request.method().is_safe() && check_permission(caller, route).is_ok();
         // An operator's key is verified again when the body ends, which must be after the wait.
         if !needs_turn || !needs_body || request.extensions().get::<Operator>().is_some() {

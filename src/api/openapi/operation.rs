@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::iter::once;
 
+use hydrascale_api_types::dry_run::DRY_RUN;
 use hydrascale_api_types::parameter::{Kind, Parameter, Place};
 use hydrascale_api_types::{BodySchema, Method, Operation, Permission, Route, V2};
 use serde_json::{Value, json};
@@ -15,7 +16,7 @@ pub(super) const ERRORS: [(u16, &str, &str); 13] = [
     (403, "Forbidden", "The caller lacks a permission."),
     (404, "NotFound", "The object does not exist."),
     (409, "Conflict", "The object already exists, or is not available."),
-    (412, "PreconditionFailed", "If-Match does not name the current version."),
+    (412, "PreconditionFailed", "If-Match or If-Effects is outdated."),
     (413, "TooLarge", "The body is too large."),
     (429, "TooManyRequests", "A limit was reached; nothing has changed."),
     (500, "Internal", "The replica has a fault."),
@@ -87,6 +88,11 @@ pub(super) fn add(route: &Route, paths: &mut Value, schemas: &mut Schemas) {
     }
     let names = route.parameter_names(Place::Path);
     let path = route.fill(names.map(|name| format!("{{{name}}}")));
+    if route.supports_dry_run() {
+        let dry_run = path.replacen(route.prefix, &format!("{}{DRY_RUN}", route.prefix), 1);
+        operation["description"] = format!("{} Dry run: {dry_run}.", permission(route)).into();
+        operation["x-dry-run"] = dry_run.into();
+    }
     paths[path][route.method.as_str().to_lowercase()] = operation;
 }
 
@@ -115,6 +121,7 @@ fn permission(route: &Route) -> String {
 
 fn can_fail_with(route: &Route, has_body: bool, status: u16) -> bool {
     match status {
+        412 if route.supports_dry_run() => true,
         412 => route.parameters.iter().any(|parameter| parameter.name == "If-Match"),
         413 => has_body,
         501 => route.prefix == V2,

@@ -1,6 +1,7 @@
 //! Every endpoint against SCOPES.md. The requests are valid, so the checks of the handler and of
 //! apply run too, and not only the check of the route.
 
+mod dry_runs;
 mod requests;
 mod rounds;
 mod table;

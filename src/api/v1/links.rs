@@ -19,7 +19,9 @@ use crate::routes::Path;
 pub(crate) async fn link(mut call: Call, _: Path<0>, body: LinkRequest) -> ApiResult<LinkResponse> {
     let state = call.state();
     let issuer = issuer(&call.oidc(), &body)?;
-    let is_preview = body.preview;
+    if body.preview {
+        call = Box::pin(call.on_copy()).await.0;
+    }
     call.caller().require(Rights::ALL, "user.link")?;
     let target = match body.cancel {
         true => "no longer wait for an issuer".to_owned(),
@@ -30,7 +32,7 @@ pub(crate) async fn link(mut call: Call, _: Path<0>, body: LinkRequest) -> ApiRe
     let authority = call.caller().authority.clone();
     let plan = run_blocking(move || plan(&state, &authority, &body, &issuer, now)).await??;
     let (links, shown): (Vec<_>, Vec<_>) = plan.into_iter().unzip();
-    let mut links = Vec::from_iter(links.into_iter().flatten().filter(|_| !is_preview));
+    let mut links = Vec::from_iter(links.into_iter().flatten());
     // The caller's own link ends the caller's session.
     links.sort_by_key(|link| Some(UserId(link.user_id)) == own);
     for links in links.chunks(LINKS_MAX).map(<[_]>::to_vec) {

@@ -121,7 +121,9 @@ async fn decide_ssh_check(call: &mut Call, check: &SshCheck, approved: bool) -> 
     call.set_target(format!("login from node {src} to node {dst}"));
     let auth_id = check.auth_id.clone();
     call.propose(Op::DecideSshCheck(DecideSshCheck { auth_id, approved })).await?;
-    tracing::info!(src, dst, approved, "ssh check decided");
+    if !call.is_dry_run() {
+        tracing::info!(src, dst, approved, "ssh check decided");
+    }
     Ok(Empty {})
 }
 

@@ -226,7 +226,9 @@ pub(crate) async fn set_policy(
     warnings.extend(
         current.filter(|finding| !known.contains(finding)).map(|finding| finding.to_string()),
     );
-    tracing::info!(version = policy.version, "policy updated");
+    if !call.is_dry_run() {
+        tracing::info!(version = policy.version, "policy updated");
+    }
     Ok((Arc::clone(policy), warnings))
 }
 
@@ -302,6 +304,9 @@ pub(crate) async fn new_policy_warnings(
     let after = call.policy(after).await;
     let lost = run_blocking(move || after.warnings().since(&before.warnings()).lines());
     let warnings = lost.await?;
+    if call.is_dry_run() {
+        return Ok(warnings);
+    }
     for warning in &warnings {
         tracing::debug!(warning, "policy refers to a missing user");
     }

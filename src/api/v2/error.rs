@@ -3,6 +3,7 @@
 use axum::Json;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
+use hydrascale_api_types::dry_run::DryRun;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -15,6 +16,8 @@ pub(crate) struct ErrorBody {
     message: String,
     /// HTTP status.
     status: u16,
+    #[serde(rename = "dryRun", skip_serializing_if = "Option::is_none")]
+    dry_run: Option<DryRun>,
 }
 
 /// Replaces the body of an error response. Clients ignore the status of a response whose body is
@@ -27,10 +30,11 @@ pub(crate) async fn render_error(response: Response) -> Response {
     let (mut parts, _) = response.into_parts();
     let error = parts.extensions.get::<ApiError>();
     let message = error.map_or_else(|| status.to_string(), ApiError::with_location);
+    let dry_run = error.and_then(|error| error.dry_run.as_deref().cloned());
     parts.headers.remove(CONTENT_TYPE);
     parts.headers.remove(CONTENT_LENGTH);
     let status = status.as_u16();
-    (parts, Json(ErrorBody { message, status })).into_response()
+    (parts, Json(ErrorBody { message, status, dry_run })).into_response()
 }
 
 /// Creates the error for a feature of Tailscale's service that this server lacks.

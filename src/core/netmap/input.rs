@@ -131,7 +131,15 @@ impl NetmapInput {
     /// Returns the packet filter of a node, including the rules for DNS queries to an app connector
     /// and for the ingresses of Funnel.
     pub(super) fn filter(&self, id: NodeId) -> Vec<FilterRule> {
-        let mut filter = self.engine.filter(id);
+        self.complete_filter(id, self.engine.filter(id))
+    }
+
+    /// Turns the filter of the policy engine into that of the netmap.
+    pub(super) fn complete_filter(
+        &self,
+        id: NodeId,
+        mut filter: Vec<FilterRule>,
+    ) -> Vec<FilterRule> {
         if self.connectors.contains(id) {
             filter.extend(self.engine.query_rule(id));
         }

@@ -9,6 +9,7 @@ mod connectors;
 mod delta;
 mod dial_plan;
 pub mod dns;
+pub mod effects;
 pub mod explain;
 mod features;
 mod frame;

@@ -106,13 +106,7 @@ impl ServiceRoutes {
 /// ports. A host that is offline stays a candidate if no other is better: it may only have lost
 /// its connection to the replicas.
 fn candidates(state: &State, service: &Service, hosts: &[NodeId]) -> Vec<Candidate> {
-    let is_ready = |id: &&NodeId| {
-        let advertised = state.services().advertised(**id, &service.name);
-        advertised.is_some_and(|advertised| {
-            advertised.active && service.missing_port(advertised).is_none()
-        })
-    };
-    let ready = || hosts.iter().filter(is_ready).copied();
+    let ready = || hosts.iter().copied().filter(move |id| is_ready(state, service, *id));
     let best = ready()
         .map(|id| state.availability(id))
         .min()
@@ -126,6 +120,13 @@ fn candidates(state: &State, service: &Service, hosts: &[NodeId]) -> Vec<Candida
         seed: mix(of_service ^ id.0),
     };
     chosen.map(candidate).collect()
+}
+
+/// Returns true if a host is not drained and serves all ports of a service.
+pub(super) fn is_ready(state: &State, service: &Service, host: NodeId) -> bool {
+    let advertised = state.services().advertised(host, &service.name);
+    advertised
+        .is_some_and(|advertised| advertised.active && service.missing_port(advertised).is_none())
 }
 
 impl RoutedService {

@@ -2,6 +2,7 @@
 
 mod dns_access;
 mod follow;
+mod potential;
 mod reach;
 mod services;
 
@@ -15,6 +16,7 @@ use hydrascale_types::NodeId;
 use hydrascale_types::tailcfg::{CapMap, FilterRule, SshPolicy};
 use ipnet::IpNet;
 
+pub use self::potential::{Holder, Identity, Opening, StandIn};
 pub use self::reach::FailedPostures;
 use super::budget::allowance::Allowance;
 use super::document::Document;
@@ -334,11 +336,23 @@ impl Engine {
 
     /// Returns the packet filter of a node, as far as it fits the budget.
     pub fn filter(&self, node: NodeId) -> Vec<FilterRule> {
+        self.write_filter(node, false)
+    }
+
+    /// Like [`Self::filter`], but lists of sources can be references that only
+    /// [`crate::inbound::InboundReader`] resolves. Writing the lists is most of the work of a filter.
+    pub fn abridged_filter(&self, node: NodeId) -> Vec<FilterRule> {
+        // The ingresses are removed from the written lists of a Funnel node.
+        self.write_filter(node, self.funnel_ports(node).is_none())
+    }
+
+    fn write_filter(&self, node: NodeId, abridges: bool) -> Vec<FilterRule> {
         let Some(index) = self.table.index(node) else {
             return Vec::new();
         };
         let demands = filter::demands(self, index);
-        let allowance = Allowance::of(self, index, &demands);
+        let mut allowance = Allowance::of(self, index, &demands);
+        allowance.abridges = abridges;
         let mut filter = filter::reduce(self.filter_input(), index, &allowance);
         filter.extend(self.service_filter(node, &allowance));
         self.add_recorder_addresses(&mut filter);

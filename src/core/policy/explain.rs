@@ -5,7 +5,7 @@
 //! here, and routes are not considered: the package `netmap` takes the verdict from the netmaps and
 //! packet filters of both ends, and cites the rules that this module finds.
 
-mod access;
+pub(crate) mod access;
 mod endpoint;
 mod evaluator;
 mod finding;
@@ -21,9 +21,7 @@ pub use self::access::report::{
     AccessReport, HolderKind, ReportError, ReportQuery, ReportRow, Tenure, access_report,
     group_access,
 };
-pub use self::access::{
-    AccessChanges, AccessEnd, AccessEntry, AccessList, HostsReport, Owners, access, access_changes,
-};
+pub use self::access::{AccessEnd, AccessEntry, AccessList, HostsReport, Owners, access};
 pub use self::endpoint::Endpoint;
 pub use self::finding::{Finding, Rulebook};
 pub use self::posture::{FailedCondition, FailedPosture};

@@ -17,6 +17,7 @@ mod engine;
 pub mod explain;
 mod filter;
 mod funnel;
+pub mod inbound;
 mod login;
 mod node_table;
 mod parsed_policy;
@@ -52,7 +53,7 @@ pub use self::document::{
     Acl, AutoApprovers, DerpRegions, Document, Grant, IpEntry, Names, NodeAttr, SshRule, SshTest,
     Test, Text, parse_derp_source,
 };
-pub use self::engine::{Engine, FailedPostures};
+pub use self::engine::{Engine, FailedPostures, Holder, Identity, Opening, StandIn};
 pub use self::filter::source_sets::includes_sources;
 pub use self::funnel::{FUNNEL, FUNNEL_INGRESS, FunnelPorts};
 pub use self::login::{LoginDecision, SSH_CHECK_URL};

@@ -64,6 +64,8 @@ pub(super) struct NodeTable {
     /// Posture attributes that replace the attributes of all nodes while the policy's own tests
     /// run.
     pub(super) test_attributes: Option<Arc<Attributes>>,
+    /// Stand-ins that meet every posture.
+    pub(super) assumed_conforming: NodeSet,
     /// Range from which nodes get IPv4 addresses; set only for the policy's own tests.
     pub(super) ipv4_prefix: Option<Ipv4Net>,
     /// Services of the tailnet; set only for the policy's own tests.
@@ -359,7 +361,7 @@ impl NodeTable {
         }
         // Many nodes have equal attributes.
         let mut known: BTreeMap<(&Device, Option<NodeId>), bool> = BTreeMap::new();
-        let mut conforming = NodeSet::default();
+        let mut conforming = self.assumed_conforming.intersection(nodes);
         for (index, node) in nodes.iter().filter_map(|index| Some((index, self.node(index)?))) {
             // Nodes with attributes of their own share no result.
             let alone = (!node.attributes.is_empty()).then_some(node.id);

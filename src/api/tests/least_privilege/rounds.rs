@@ -97,7 +97,7 @@ async fn a_write_sees_what_was_just_changed_elsewhere() {
 }
 
 /// Returns the valid requests of all writes, each with a key that may send it.
-fn writes() -> Vec<(&'static Route, Example, Key)> {
+pub(super) fn writes() -> Vec<(&'static Route, Example, Key)> {
     let table = table::read();
     let mut examples = examples_by_route();
     let mut writes = Vec::new();

@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
+use axum::http::request::Builder;
 use hydrascale_api_types::{Route, V2};
 use hydrascale_cluster::Cluster;
 use hydrascale_cluster::testing::op;
@@ -97,10 +98,15 @@ impl World {
         Self { first, cluster, router: crate::router(api), secrets, ids: self.ids.clone() }
     }
 
-    /// Returns the same tailnet at a replica that lags from now on, and that knows `key`.
-    pub(super) async fn lagging(&mut self, key: &Key) -> Self {
+    /// Creates a key now, so that later requests with it write nothing else.
+    pub(super) async fn add_key(&mut self, key: &Key) {
         let secret = self.secret(key).await;
         self.secrets.insert(key.name.clone(), secret);
+    }
+
+    /// Returns the same tailnet at a replica that lags from now on, and that knows `key`.
+    pub(super) async fn lagging(&mut self, key: &Key) -> Self {
+        self.add_key(key).await;
         let first = self.first.lagging().await;
         Self {
             cluster: first.cluster.clone(),
@@ -116,6 +122,22 @@ impl World {
         self.send_to(&self.router, example, &self.secret(key).await).await
     }
 
+    /// Like [`Self::send`], with the fingerprint of a dry run.
+    pub(super) async fn send_if(
+        &self,
+        example: &Example,
+        key: &Key,
+        fingerprint: &str,
+    ) -> (u16, String) {
+        self.send_with(
+            &self.router,
+            example,
+            &self.secret(key).await,
+            Request::builder().header("if-effects", fingerprint),
+        )
+        .await
+    }
+
     /// Returns the number of a route's commands that apply has accepted.
     pub(super) fn applied_commands(&self, route: &Route) -> usize {
         self.cluster
@@ -128,10 +150,20 @@ impl World {
     }
 
     async fn send_to(&self, router: &Router, example: &Example, secret: &str) -> (u16, String) {
+        self.send_with(router, example, secret, Request::builder()).await
+    }
+
+    async fn send_with(
+        &self,
+        router: &Router,
+        example: &Example,
+        secret: &str,
+        builder: Builder,
+    ) -> (u16, String) {
         let fill = |text: &str| {
             self.ids.iter().fold(text.to_owned(), |text, (name, id)| text.replace(name, id))
         };
-        let request = Request::builder()
+        let request = builder
             .method(example.method)
             .uri(fill(&example.uri))
             .header("authorization", format!("Bearer {secret}"))

@@ -12,17 +12,20 @@ const WARNINGS_MAX: usize = 10;
 /// Returns the warnings for the status.
 pub(crate) async fn warnings(cluster: &Cluster) -> Vec<Finding> {
     let state = &cluster.state();
-    let profiles = profile_warnings(cluster, state).await;
+    let profiles = profile_warnings(state, cluster.policy(state)).await;
     let aliases = state.dns_aliases().filter_map(|alias| alias_warning(state, alias));
     aliases.take(WARNINGS_MAX).chain(profiles).collect()
 }
 
-/// Returns the warnings about profiles.
-pub(crate) async fn profile_warnings(cluster: &Cluster, state: &State) -> Vec<Finding> {
+/// Returns the warnings about profiles. Without profiles, the policy is not parsed.
+pub(crate) async fn profile_warnings(
+    state: &State,
+    parsing: impl Future<Output = ParsedPolicy>,
+) -> Vec<Finding> {
     if state.dns_profiles().is_empty() {
         return Vec::new();
     }
-    let policy = cluster.policy(state).await;
+    let policy = Box::pin(parsing).await;
     let profiles = state.dns_profiles().iter();
     let warnings = profiles.filter_map(|profile| profile_warning(state, &policy, &profile.target));
     warnings.take(WARNINGS_MAX).collect()

@@ -1,14 +1,16 @@
 //! Routes `/policy/access` and `/policy/preview`: who can reach whom, and what a draft would change.
 
-use std::sync::Arc;
-
 use hydrascale_api_types::NoBody;
 use hydrascale_api_types::policy::{AccessResponse, PolicyRequest, Preview};
+use hydrascale_cluster::attach_references;
 use hydrascale_policy::explain;
+use hydrascale_proto::state::v1::SetPolicy;
+use serde_json::Value;
 
-use super::{invalid_policy, validate};
+use super::validate;
 use crate::blocking::run_blocking;
 use crate::call::Call;
+use crate::dry_run::Outcome;
 use crate::error::ApiResult;
 use crate::routes::Path;
 
@@ -18,12 +20,18 @@ pub(super) async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<AccessR
     Ok(AccessResponse(list))
 }
 
-/// Validates a policy like `/policy/check`, and compares it with the one in force.
+/// Makes a dry run of a policy. Unlike the dry run of `PUT /policy`, it needs only read access, and
+/// also works if the policy comes from a file.
 pub(super) async fn preview(call: Call, _: Path<0>, body: PolicyRequest) -> ApiResult<Preview> {
-    let state = call.state();
-    let (text, checked) = validate(&call, Arc::clone(&state), body.policy).await?;
-    let changes = run_blocking(move || explain::access_changes(&text, &state))
-        .await?
-        .map_err(|errors| invalid_policy(&errors))?;
-    Ok(Preview { gained: changes.gained, lost: changes.lost, warnings: checked.warnings.lines() })
+    let (call, copy) = call.on_copy().await;
+    let (text, checked) = validate(&call, call.state(), body.policy).await?;
+    let warnings = checked.warnings.lines();
+    let op = attach_references(SetPolicy { text, ..SetPolicy::default() }, checked.references);
+    copy.apply(call.now(), move |sandbox| sandbox.apply(op.into())).await?;
+    run_blocking(move || {
+        let outcome = Outcome::of(&call, &copy);
+        let [gained, lost] = outcome.comparison.cited();
+        Preview { gained, lost, warnings, dry_run: Some(outcome.describe(&call, Value::Null)) }
+    })
+    .await
 }

@@ -1,13 +1,14 @@
 //! Netmaps of the hosts and the users of a service.
 
 use hydrascale_policy::check;
-use hydrascale_policy::explain::{Question, access_changes};
+use hydrascale_policy::explain::Question;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_types::tailcfg::MapResponse;
 use hydrascale_types::{Meter, NodeId};
 use serde_json::json;
 
 use crate::Encoding;
+use crate::effects::Comparison;
 use crate::explain::explain;
 use crate::testing::{Netmaps, full_map};
 
@@ -171,8 +172,11 @@ fn tests_explanations_and_reviews_know_services() {
         let explanation = explain(&net.netmap_input(), &net.config, &question, net.now);
         assert_eq!(explanation.unwrap().allowed_pairs, allowed, "{src} to {dst}");
     }
-    let changes = access_changes(&POLICY.replace("alice@", "bob@"), &net.state).unwrap();
-    assert!(json!(changes.gained).to_string().contains(ADDRESS));
+    let before = net.netmap_input();
+    net.set_policy(&POLICY.replace("alice@", "bob@"));
+    net.take_delta();
+    let [gained, _] = Comparison::of(&before, &net.netmap_input(), &net.config, net.now).cited();
+    assert!(json!(gained).to_string().contains(ADDRESS));
 }
 
 #[test]

@@ -21,6 +21,9 @@ const SHARE_MIN: usize = 8;
 /// Shares that are tried, in this order.
 const SHARES: [usize; 4] = [4096, 512, 64, SHARE_MIN];
 
+/// Start of an entry that stands for the list of sources with the number that follows.
+pub(crate) const LIST_REFERENCE: char = '#';
+
 /// What one compiled rule adds to the netmap of a node.
 #[derive(Clone, Copy)]
 pub(crate) struct Demand {
@@ -54,6 +57,8 @@ pub(crate) struct Allowance {
     pub(crate) share: Option<Share>,
     /// True if the share also applies to merged lists, which open the node's ports.
     trims_merged: bool,
+    /// True if a list that is not written yet becomes a [`LIST_REFERENCE`].
+    pub(crate) abridges: bool,
     /// Lists that were written while counting, by number and by whether the share applied.
     lists: BTreeMap<(SourceNo, bool), Vec<String>>,
 }
@@ -127,7 +132,8 @@ impl Allowance {
 
     /// Returns the entries of a list; `None` if the list is complete and not written yet.
     pub(crate) fn sources(&self, source: SourceNo, is_merged: bool) -> Option<Vec<String>> {
-        self.lists.get(&(source, self.share_for(is_merged).is_some())).cloned()
+        let written = self.lists.get(&(source, self.share_for(is_merged).is_some())).cloned();
+        written.or_else(|| self.abridges.then(|| vec![format!("{LIST_REFERENCE}{source}")]))
     }
 
     fn share_for(&self, is_merged: bool) -> Option<&Share> {

@@ -62,6 +62,34 @@ impl Difference {
     }
 }
 
+impl Engine {
+    /// Returns a number for each node to which rules apply. Nodes with equal numbers are alike as
+    /// sources and as destinations, except for `autogroup:self`. `None` if that exceeds the meter.
+    pub fn kinds(&self, meter: &Meter) -> Option<BTreeMap<NodeId, usize>> {
+        let mut partition = Partition::new(self.table.all(), self.table.size());
+        let terms = distinct_terms([self, self]);
+        for set in terms.iter().flat_map(|term| term.concerned_nodes()) {
+            partition.split(set, meter)?;
+        }
+        partition.isolate(&special_nodes(self));
+        let ranges = RangeEnds::of(&terms, meter)?;
+        let mut with_localpart = NodeSet::default();
+        for rule in self.plan.login_rules.iter().filter(|rule| rule.has_localparts()) {
+            with_localpart.add(&self.terms.matched_nodes(&rule.src));
+        }
+        let mut numbers = BTreeMap::new();
+        let kinds = self.table.iter().map(|(index, node)| {
+            let role = node.owner.and_then(|id| self.table.users.user(id)).map(User::role_in_force);
+            let login = node.owner.filter(|_| with_localpart.contains(index));
+            let alone = has_own_capabilities(node).then_some(index);
+            let key = (partition.part(index), ranges.places(node), role, login, alone);
+            let unused = numbers.len();
+            (node.id, *numbers.entry(key).or_insert(unused))
+        });
+        Some(kinds.collect())
+    }
+}
+
 /// Values that are equal for the nodes of a cohort.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct CohortKey {

@@ -45,7 +45,8 @@ fn exclude(sources: &mut Vec<String>, excluded: &AddressSet) {
     }
 }
 
-fn parse(text: &str) -> Option<AddressSet> {
+/// Parses an entry of a filter: `*`, an address, a prefix or a range.
+pub(crate) fn parse(text: &str) -> Option<AddressSet> {
     if text == "*" {
         return Some(everything().clone());
     }

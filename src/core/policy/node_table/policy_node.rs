@@ -65,6 +65,26 @@ impl PolicyNode {
         }
     }
 
+    /// Returns a node that does not exist, without routes and attributes.
+    pub(crate) fn stand_in(
+        id: NodeId,
+        owner: Option<UserId>,
+        tags: Vec<String>,
+        addresses: Vec<IpAddr>,
+    ) -> Self {
+        Self {
+            id,
+            owner,
+            tags,
+            addresses,
+            subnets: Vec::new(),
+            exits: Vec::new(),
+            rank: RouterRank::default(),
+            device: Device::default(),
+            attributes: NodeAttributes::default(),
+        }
+    }
+
     /// Returns true if the nodes differ at most in their posture attributes from Hostinfo.
     pub(crate) fn equals_but_for_device(&self, other: &Self) -> bool {
         *self == Self { device: self.device.clone(), ..other.clone() }

@@ -61,6 +61,11 @@ impl State {
         self.tailnet.as_deref()
     }
 
+    /// Returns true if a node has this ID, or may have had it.
+    pub fn has_assigned(&self, id: NodeId) -> bool {
+        self.tailnet().is_some_and(|tailnet| id.0 <= tailnet.last_node_id)
+    }
+
     /// Returns the current time for expiry checks: the later of the local clock and the time up to
     /// which key expiries were announced. A replica with a slow clock must not treat a key as valid
     /// that has expired for the cluster.

@@ -195,17 +195,8 @@ impl StandIns<'_> {
         let all = tagged.chain(owned).take(STAND_INS_MAX).zip(free).zip(1..);
         let nodes = all.map(|(((owner, tags), ipv4), number)| {
             let ipv6 = Ipv6Addr::from_bits(IPV6_BASE.to_bits() | u128::from(ipv4.to_bits()));
-            PolicyNode {
-                id: NodeId(last.saturating_add(number)),
-                owner,
-                tags,
-                addresses: vec![IpAddr::V4(ipv4), IpAddr::V6(ipv6)],
-                subnets: Vec::new(),
-                exits: Vec::new(),
-                rank: Default::default(),
-                device: Default::default(),
-                attributes: Default::default(),
-            }
+            let id = NodeId(last.saturating_add(number));
+            PolicyNode::stand_in(id, owner, tags, vec![IpAddr::V4(ipv4), IpAddr::V6(ipv6)])
         });
         nodes.collect()
     }

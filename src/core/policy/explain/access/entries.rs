@@ -18,7 +18,7 @@ const ENTRIES_MAX: usize = 20_000;
 /// Maximum size of all entries, in ranges: some tens of MiB.
 const RANGES_MAX: usize = 2_000_000;
 /// Maximum effort of all subtractions, in compared ranges: about a second.
-const EFFORT_MAX: usize = 20_000_000;
+pub(super) const EFFORT_MAX: usize = 20_000_000;
 /// Effort of copying a range several times, relative to comparing it.
 const COPY_EFFORT: usize = 16;
 /// Maximum number of parts into which a region is split.
@@ -78,7 +78,7 @@ impl Entries {
         entries
     }
 
-    fn push(&mut self, entry: Entry) {
+    pub(super) fn push(&mut self, entry: Entry) {
         self.ranges += entry.region.ranges();
         if self.list.len() < ENTRIES_MAX && self.ranges <= RANGES_MAX {
             self.list.push(entry);
@@ -88,7 +88,7 @@ impl Entries {
     }
 
     /// Adds the parts of an entry that are outside all holes.
-    pub(super) fn push_outside(&mut self, entry: &Entry, holes: &BTreeSet<&Region>) {
+    fn push_outside(&mut self, entry: &Entry, holes: &BTreeSet<&Region>) {
         let mut parts = vec![entry.region.clone()];
         for hole in holes {
             let sizes = parts.iter().map(|part| part.ranges() + hole.ranges());

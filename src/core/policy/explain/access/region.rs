@@ -12,7 +12,7 @@ use crate::sets::address_set::AddressSet;
 use crate::sets::node_set::NodeSet;
 
 /// One dimension of a [`Region`].
-pub(super) trait Set: Sized {
+pub(crate) trait Set: Sized {
     fn is_empty(&self) -> bool;
 
     fn minus(&self, other: &Self) -> Self;

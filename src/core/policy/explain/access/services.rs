@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hydrascale_types::tailcfg::PortRange;
+
 use super::super::rules::OpenPorts;
 use super::region::Set;
 use crate::plan::Caps;
@@ -11,13 +13,15 @@ use crate::sets::ports::{TCP, UDP, protocol_name};
 const NAME_CHARS_MAX: usize = 120;
 /// Memory and effort of a name, relative to the memory and effort of a range.
 const NAME_RANGES: usize = 64;
+/// Number of ports above which a rule is not meant for particular applications.
+const NARROW_PORTS_MAX: usize = 10_000;
 
 /// First and last port of ranges that are sorted, disjoint and not adjacent.
 type Ports = Vec<(u16, u16)>;
 
 /// What a source may use at a destination.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Services {
+pub struct Services {
     /// Ports by IP protocol; no list is empty.
     ports: BTreeMap<u8, Ports>,
     /// Such as `ssh:root` and `app:tailscale.com/cap/drive`.
@@ -38,7 +42,52 @@ impl Services {
         Self { ports, names }
     }
 
-    pub(super) fn ranges(&self) -> usize {
+    /// Returns the ports of a filter rule with these protocols (`tailcfg.FilterRule.IPProto`).
+    pub(crate) fn of_ports(protocols: &[i32], ports: &[PortRange]) -> Self {
+        let named = protocols.iter().filter_map(|number| u8::try_from(*number).ok()).map(Some);
+        let all = named.chain(protocols.is_empty().then_some(None));
+        Self::new(
+            &Vec::from_iter(all.map(|protocol| OpenPorts { protocol, ports })),
+            BTreeSet::new(),
+        )
+    }
+
+    pub(crate) fn of_names(names: BTreeSet<String>) -> Self {
+        Self { names, ..Self::default() }
+    }
+
+    /// Returns everything that one of the parts allows.
+    pub fn union_of<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Self {
+        let mut all = Self::default();
+        for part in parts {
+            all.names.extend(part.names.iter().cloned());
+            for (protocol, ports) in &part.ports {
+                all.ports.entry(*protocol).or_default().extend(ports);
+            }
+        }
+        all.ports.values_mut().for_each(join);
+        all
+    }
+
+    /// Returns what `other` does not allow; `None` if that is nothing.
+    pub fn beyond(&self, other: &Self) -> Option<Self> {
+        Some(self.minus(other)).filter(|left| !left.is_empty())
+    }
+
+    /// Returns true if a port of an IP protocol is open.
+    pub fn allows(&self, protocol: u8, port: u16) -> bool {
+        self.ports.get(&protocol).is_some_and(|ports| overlap(ports, &[(port, port)]))
+    }
+
+    /// Returns true if it includes a large part of all TCP ports, or SSH as root.
+    pub fn is_wide(&self) -> bool {
+        let ranges = self.ports.get(&TCP).into_iter().flatten();
+        let ports: usize = ranges.map(|(first, last)| usize::from(last - first) + 1).sum();
+        ports > NARROW_PORTS_MAX || self.names.contains("ssh:root")
+    }
+
+    /// Returns the effort of copying or comparing it, in ranges.
+    pub fn ranges(&self) -> usize {
         self.names.len() * NAME_RANGES + self.ports.values().map(Vec::len).sum::<usize>()
     }
 
@@ -50,7 +99,7 @@ impl Services {
     }
 
     /// Returns the ports as in the `ip` of a grant, followed by the names.
-    pub(super) fn texts(&self) -> Vec<String> {
+    pub fn texts(&self) -> Vec<String> {
         let of = |protocol| self.ports.get(&protocol).map_or(&[][..], Vec::as_slice);
         let both = minus(of(TCP), &minus(of(TCP), of(UDP)));
         let mut texts: Vec<String> = both.iter().map(range_text).collect();
@@ -83,7 +132,7 @@ impl Set for Services {
 }
 
 /// Returns a name for each value of each capability: another value can give more rights.
-pub(super) fn capability_names(caps: &Caps) -> BTreeSet<String> {
+pub(crate) fn capability_names(caps: &Caps) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for (name, values) in caps {
         let name = short_name("app:", name);
@@ -95,7 +144,7 @@ pub(super) fn capability_names(caps: &Caps) -> BTreeSet<String> {
 }
 
 /// Returns a name of limited length that differs for different texts.
-pub(super) fn short_name(prefix: &str, text: &str) -> String {
+pub(crate) fn short_name(prefix: &str, text: &str) -> String {
     if text.chars().count() <= NAME_CHARS_MAX {
         return format!("{prefix}{text}");
     }

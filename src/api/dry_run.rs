@@ -1,0 +1,128 @@
+//! Dry runs, and writes that must still have the effects of their dry run.
+//!
+//! ```text
+//! /dry-run/PATH           handler on a copy ──► compare ──► 200 with the effects
+//! PATH with If-Effects    handler on a copy ──► compare ──┬─► same fingerprint: handler
+//!                                                         └─► 412 with the new effects
+//! ```
+
+mod changes;
+mod outcome;
+
+use axum::Json;
+use axum::body::{Body, to_bytes};
+use axum::extract::MatchedPath;
+use axum::http::request::Parts;
+use axum::http::{Extensions, HeaderValue};
+use axum::response::{IntoResponse, Response};
+use hydrascale_api_types::Route;
+use hydrascale_api_types::dry_run::{DRY_RUN, DryRun, IF_EFFECTS};
+use hydrascale_api_types::parameter::Place;
+use hydrascale_state::Part;
+use hydrascale_types::parse_go_bool;
+
+pub(super) use self::outcome::Outcome;
+use super::blocking::run_blocking;
+use super::body::{query_pairs, read_bytes};
+use super::call::Call;
+use super::error::{ApiError, ApiResult, ErrorKind};
+use super::routes::Handler;
+
+/// Names of the parameters with which other APIs offer dry runs, without case and separators.
+const FOREIGN_PARAMETERS: [&str; 5] = ["dry", "dryrun", "preview", "validateonly", "whatif"];
+
+/// Returns true if the request has matched the path of a dry run.
+pub(super) fn is_requested(route: &Route, request: &Extensions) -> bool {
+    let path =
+        request.get::<MatchedPath>().and_then(|path| path.as_str().strip_prefix(route.prefix));
+    path.is_some_and(|path| path.starts_with(DRY_RUN))
+}
+
+/// Returns true for a dry run, and for a write with a fingerprint.
+pub(super) fn computes_effects(route: &Route, request: &Parts) -> bool {
+    is_requested(route, &request.extensions) || request.headers.contains_key(IF_EFFECTS)
+}
+
+/// Refuses a dry run that the route lacks, and a write that its sender may mistake for a dry run.
+pub(super) fn check_request(route: &Route, request: &Parts) -> ApiResult<()> {
+    if computes_effects(route, request) && !route.supports_dry_run() {
+        return Err(ApiError::bad_request(usage(route)));
+    }
+    let is_executed = route.permission.has_effect() && !is_requested(route, &request.extensions);
+    if !is_executed || request.uri.query().is_none() {
+        return Ok(());
+    }
+    for (name, value) in query_pairs(&request.uri)? {
+        let plain = name.replace(['-', '_'], "").to_ascii_lowercase();
+        if FOREIGN_PARAMETERS.contains(&plain.as_str())
+            && parse_go_bool(&value) != Some(false)
+            && !route.parameter_names(Place::Query).any(|declared| declared == name)
+        {
+            let detail = format!("unknown parameter {name:.32}: {}", usage(route));
+            return Err(ApiError::bad_request(detail).at("query"));
+        }
+    }
+    Ok(())
+}
+
+/// Explains how to get a dry run of a route.
+fn usage(route: &Route) -> String {
+    let Route { method, prefix, path, action, .. } = route;
+    if route.supports_dry_run() {
+        format!("for a dry run, send the request to {} {prefix}{DRY_RUN}{path}", method.as_str())
+    } else if route.parameter_names(Place::Query).any(|name| name == "dryRun") {
+        format!("for a dry run of {action}, send the request to {prefix}{path}?dryRun=true")
+    } else {
+        format!(
+            "{action} has no dry run, because it is not a change of a tailnet; nothing was executed"
+        )
+    }
+}
+
+/// Responds to a dry run.
+pub(super) async fn respond(
+    handler: &Handler,
+    call: Call,
+    path: Vec<String>,
+    body: Body,
+) -> ApiResult<Response> {
+    Ok(Json(run(handler, &call, path, body).await?).into_response())
+}
+
+/// Executes a write if its dry run still has this fingerprint.
+pub(super) async fn execute_if(
+    fingerprint: HeaderValue,
+    handler: &Handler,
+    call: Call,
+    path: Vec<String>,
+    body: Body,
+) -> ApiResult<Response> {
+    let bytes = read_bytes(body, call.route().body_bytes_max).await?;
+    // If one of these changes before the command is applied, the second attempt compares again.
+    call.depend_on([Part::POLICY, Part::USERS, Part::HOSTS, Part::SETTINGS]);
+    let current = run(handler, &call, path.clone(), bytes.clone().into()).await?;
+    if fingerprint.as_bytes() == current.fingerprint.as_bytes() {
+        return handler(call, path, bytes.into()).await;
+    }
+    let detail = "the effects of this request have changed since its dry run; review the new ones \
+                  in dryRun, and send the request again with their fingerprint";
+    Err(ApiError::new(ErrorKind::PreconditionFailed, detail)
+        .at("header.If-Effects")
+        .with_dry_run(current))
+}
+
+/// Runs a handler on a copy of the state, and describes what it has changed there.
+async fn run(handler: &Handler, call: &Call, path: Vec<String>, body: Body) -> ApiResult<DryRun> {
+    let (on_copy, copy) = call.on_copy().await;
+    let response = handler(on_copy, path, body).await?;
+    if let Some(error) = response.extensions().get::<ApiError>() {
+        return Err(error.clone());
+    }
+    let bytes = to_bytes(response.into_body(), usize::MAX).await.unwrap_or_default();
+    let call = call.clone();
+    run_blocking(move || {
+        let response = serde_json::from_slice(&bytes).unwrap_or_default();
+        Outcome::of(&call, &copy).describe(&call, response)
+    })
+    .await
+}

@@ -1,0 +1,119 @@
+//! Comparison of the state that follows from a request with the state that follows without it.
+
+use std::sync::Arc;
+
+use hydrascale_api_types::Permission::Write;
+use hydrascale_api_types::dry_run::DryRun;
+use hydrascale_cluster::Sandbox;
+use hydrascale_netmap::effects::{Comparison, Risk};
+use hydrascale_netmap::{NetmapConfig, NetmapInput};
+use hydrascale_proto::state::v1::AuditRow;
+use hydrascale_state::Authority;
+use hydrascale_state::rights::Area;
+use serde_json::{Value, json};
+
+use super::changes;
+use crate::call::{Call, StateCopy};
+
+/// Maximum number of routes that a note names.
+const NAMED_ROUTES_MAX: usize = 10;
+
+/// Everything that a request would cause, including what its caller may not read.
+pub(crate) struct Outcome {
+    pub(crate) comparison: Comparison,
+    /// Authority of the caller in the compared tailnet.
+    reader: Authority,
+    records: Vec<AuditRow>,
+    /// Note about automatic approvals that outlast their reason.
+    kept_approvals: Option<String>,
+    is_settled: bool,
+}
+
+impl Outcome {
+    /// Runs the follow-up work with and without the commands of a request, so that work which was
+    /// due anyway is not attributed to it. Call it on a blocking thread.
+    pub(crate) fn of(call: &Call, copy: &StateCopy) -> Self {
+        let now = call.now();
+        let settle = |sandbox: &mut Sandbox| {
+            sandbox.advance(now);
+            sandbox.settle()
+        };
+        let (mut before, mut after) = (copy.original.clone(), copy.current());
+        let is_of_tailnets = matches!(call.route().permission, Write(Area::Tailnets));
+        let administered = after.administered().filter(|_| is_of_tailnets);
+        let mut is_settled = settle(&mut before) & settle(&mut after);
+        let records =
+            changes::caused_records(&copy.original.state(), &before.state(), &after.state());
+        let kept_approvals = describe_kept_approvals(&mut before, &mut after);
+        let (inputs, config, reader) = match administered {
+            None => {
+                let inputs = [&before, &after].map(|side| side.netmap_input(copy.original_input()));
+                (inputs, call.streams().config(), call.caller().authority.clone())
+            }
+            // The effects are in another tailnet, in which an operator has all rights.
+            Some(id) => {
+                let inputs = [before, after].map(|mut side| {
+                    side.enter(id);
+                    is_settled &= settle(&mut side);
+                    NetmapInput::of(0, side.state())
+                });
+                let mut config = NetmapConfig::default();
+                inputs[0].state.base_domain().clone_into(&mut config.dns.base_domain);
+                (inputs, Arc::new(config), Authority::UNLIMITED)
+            }
+        };
+        let comparison = Comparison::of(&inputs[0], &inputs[1], &config, now);
+        Self { comparison, reader, records, kept_approvals, is_settled }
+    }
+
+    /// Returns the part that the caller may read. `body` is the handler's response, which can have
+    /// a secret.
+    pub(crate) fn describe(&self, call: &Call, body: Value) -> DryRun {
+        let mut effects = self.comparison.effects(&self.reader);
+        if !self.is_settled {
+            effects.incomplete = true;
+            let text = "The change causes more follow-up work than a dry run can show.".to_owned();
+            effects.risks.push(Risk { code: "incomplete".to_owned(), text });
+        }
+        let mut notes = Vec::new();
+        if !effects.filtered {
+            let warnings = body["warnings"].as_array().into_iter().flatten();
+            notes.extend(warnings.filter_map(Value::as_str).map(str::to_owned));
+            notes.extend(self.kept_approvals.clone());
+        }
+        let (changes, more_changes) = changes::readable(call, &self.records);
+        let response = call.route().has_dry_run_response.then_some(body);
+        // The changed fields are left out, because they have times and random IDs.
+        let covered = json!([effects.fingerprint, response]).to_string();
+        let fingerprint = blake3::hash(covered.as_bytes()).to_string();
+        DryRun { effects, changes, more_changes, notes, fingerprint, response }
+    }
+}
+
+/// Names the routes that stay approved although a new policy would not approve them.
+fn describe_kept_approvals(before: &mut Sandbox, after: &mut Sandbox) -> Option<String> {
+    let (old, new) = (before.state(), after.state());
+    if old.current_policy_version() == new.current_policy_version() {
+        return None;
+    }
+    let old_permissions = before.policy(&old).permissions().ok()?;
+    let new_permissions = after.policy(&new).permissions().ok()?;
+    let mut kept = Vec::new();
+    for node in new.nodes() {
+        let known = old_permissions.outdated_approvals(&old, node);
+        let outdated = new_permissions.outdated_approvals(&new, node).into_iter();
+        let added = outdated.filter(|approval| known.binary_search(approval).is_err());
+        kept.extend(added.map(|(route, _)| format!("{route} of {}", node.given_name)));
+    }
+    if kept.len() > NAMED_ROUTES_MAX {
+        let more = kept.split_off(NAMED_ROUTES_MAX).len();
+        kept.push(format!("and {more} more"));
+    }
+    (!kept.is_empty()).then(|| {
+        format!(
+            "routes that an earlier policy approved automatically stay approved: {}; to withdraw \
+             them, use `policy rollback` or `nodes approve-routes`",
+            kept.join(", ")
+        )
+    })
+}

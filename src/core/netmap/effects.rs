@@ -1,0 +1,138 @@
+//! Effects of a change: the difference between the netmaps of two states, and between what could be
+//! obtained in them. Invariants and decisions: `effects/DESIGN.md`.
+
+mod access;
+mod cohorts;
+mod hosts;
+mod nodes;
+mod parts;
+mod potential;
+mod reader;
+mod risks;
+mod side;
+#[cfg(test)]
+mod tests;
+mod text;
+mod types;
+mod view;
+
+use std::collections::BTreeSet;
+
+use hydrascale_policy::explain::AccessList;
+use hydrascale_policy::inbound::Flow;
+use hydrascale_state::Authority;
+use hydrascale_types::{Meter, NodeId, Timestamp};
+
+use self::access::{AccessDiff, Direction};
+use self::hosts::HostDiff;
+use self::nodes::NodeEvent;
+use self::parts::Parts;
+use self::potential::PotentialDiff;
+use self::side::Side;
+pub use self::types::{
+    AccessChange, Effects, Ends, HostChange, Listing, NetmapChange, NodeEffect, Potential, Risk,
+};
+use self::view::View;
+use crate::node::NodeContext;
+use crate::{NetmapConfig, NetmapInput};
+
+/// Maximum work of a comparison, in steps of about 10 ns.
+const STEPS_MAX: u64 = 200_000_000;
+/// Additional steps for each node, so that the size of a tailnet alone does not reach the limit.
+const STEPS_PER_NODE: u64 = 10_000;
+
+/// Exact difference between two states of a tailnet.
+pub struct Comparison {
+    /// Before and after, like every pair in this module.
+    inputs: [NetmapInput; 2],
+    access: AccessDiff,
+    potential: PotentialDiff,
+    hosts: Vec<HostDiff>,
+    nodes: Vec<(NodeEvent, NodeId)>,
+    parts: Parts,
+    is_incomplete: bool,
+}
+
+impl Comparison {
+    /// Compares two states at the time `now`. This can take seconds.
+    pub fn of(
+        before: &NetmapInput,
+        after: &NetmapInput,
+        config: &NetmapConfig,
+        now: Timestamp,
+    ) -> Self {
+        let nodes = before.state.node_count().max(after.state.node_count()) as u64;
+        let meter = Meter::new("comparison_steps", STEPS_MAX + nodes * STEPS_PER_NODE);
+        Self::within([before, after], config, now, &meter)
+    }
+
+    fn within(
+        inputs: [&NetmapInput; 2],
+        config: &NetmapConfig,
+        now: Timestamp,
+        meter: &Meter,
+    ) -> Self {
+        let contexts =
+            inputs.map(|input| NodeContext { config, input, now: input.state.effective_now(now) });
+        let sides = contexts.map(|context| Side::of(context, meter));
+        let mut parts = Parts::default();
+        let hosts = hosts::compare(&sides, config, meter);
+        let access = AccessDiff::of(&sides, NodeId(0), &mut parts, meter);
+        parts.add_settings(contexts, &access.cohorts, meter);
+        parts.add_nodes(contexts);
+        let potential = PotentialDiff::of(&sides, meter);
+        Self {
+            inputs: inputs.map(NetmapInput::clone),
+            access,
+            potential,
+            hosts,
+            nodes: nodes::compare(&sides),
+            parts,
+            is_incomplete: meter.is_exceeded(),
+        }
+    }
+
+    /// Returns the effects that a caller may read, in a form of limited size.
+    pub fn effects(&self, caller: &Authority) -> Effects {
+        View::new(self, caller).effects()
+    }
+
+    /// Returns all access that exists only after the change.
+    pub fn gained(&self) -> impl Iterator<Item = Flow> {
+        self.access.flows(Direction::Gained)
+    }
+
+    /// Returns all access that exists only before the change.
+    pub fn lost(&self) -> impl Iterator<Item = Flow> {
+        self.access.flows(Direction::Lost)
+    }
+
+    /// Returns the gained and the lost access, by the rules that give it. SSH rules also count for
+    /// nodes that do not run Tailscale SSH.
+    pub fn cited(&self) -> [AccessList; 2] {
+        let [before, after] = &self.inputs;
+        let gained = self.gained().chain(self.access.flows(Direction::DormantGained));
+        let lost = self.lost().chain(self.access.flows(Direction::DormantLost));
+        [after.engine.cite(gained), before.engine.cite(lost)]
+            .map(|list| AccessList { complete: list.complete && !self.is_incomplete, ..list })
+    }
+
+    /// Returns each part of a netmap that changes, with its nodes. These exist in both states.
+    pub fn netmap_parts(&self) -> impl Iterator<Item = (String, &BTreeSet<NodeId>)> {
+        self.parts.0.iter().map(|(part, nodes)| (part.to_string(), nodes))
+    }
+
+    fn changes_groups(&self) -> bool {
+        let [old, new] = self.inputs.each_ref().map(|input| {
+            let groups = input.engine.document().names.groups.iter();
+            groups
+                .flat_map(|(name, members)| members.iter().map(move |member| (name, &member.text)))
+        });
+        old.ne(new)
+    }
+
+    fn changes_policy(&self) -> bool {
+        let [old, new] = self.inputs.each_ref().map(|input| Some(&input.state.policy()?.text));
+        old != new
+    }
+}

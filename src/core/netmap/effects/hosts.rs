@@ -1,0 +1,148 @@
+//! Changes of the nodes that serve routes, services and DNS names. An offline node counts as a host.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::net::IpAddr;
+
+use hydrascale_state::AliasTarget;
+use hydrascale_state::rights::Area;
+use hydrascale_types::{Meter, NodeId};
+use ipnet::IpNet;
+
+use super::side::Side;
+use crate::NetmapConfig;
+use crate::dns::extra_records;
+use crate::service_routes::is_ready;
+
+/// Steps that it takes to record one host of one subject.
+const HOST_STEPS: usize = 16;
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Subject {
+    Route(IpNet),
+    Service(String),
+    Name(String),
+}
+
+/// Kind of a change; the more important come first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum HostEvent {
+    LastHost,
+    /// Traffic of this route moves to a node that was none of its routers.
+    Takeover(IpNet),
+    FirstHost,
+    /// Another of the same routers becomes the primary.
+    Primary(NodeId),
+    OtherHosts,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct HostDiff {
+    pub(super) event: HostEvent,
+    pub(super) subject: Subject,
+    pub(super) hosts: [BTreeSet<NodeId>; 2],
+}
+
+type Hosts = BTreeMap<Subject, BTreeSet<NodeId>>;
+
+impl Subject {
+    /// Returns the area that a caller must be able to read, beside the nodes.
+    pub(super) const fn area(&self) -> Area {
+        match self {
+            Self::Route(_) => Area::Routes,
+            Self::Service(_) => Area::Services,
+            Self::Name(_) => Area::Dns,
+        }
+    }
+}
+
+impl fmt::Display for Subject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Route(prefix) => write!(f, "{prefix}"),
+            Self::Service(name) | Self::Name(name) => f.write_str(name),
+        }
+    }
+}
+
+/// Returns the changes in the order of their importance.
+pub(super) fn compare(sides: &[Side; 2], config: &NetmapConfig, meter: &Meter) -> Vec<HostDiff> {
+    let both = sides.each_ref().map(|side| hosts_of(side, config, meter));
+    let subjects = BTreeSet::from_iter(both.iter().flat_map(Hosts::keys));
+    let mut changes = Vec::new();
+    for subject in subjects.into_iter().take_while(|_| !meter.is_exceeded()) {
+        let mut hosts = both.each_ref().map(|all| all.get(subject).cloned().unwrap_or_default());
+        let mut event = match &hosts {
+            [old, new] if old == new => None,
+            [_, new] if new.is_empty() => Some(HostEvent::LastHost),
+            [old, _] if old.is_empty() => Some(HostEvent::FirstHost),
+            _ => Some(HostEvent::OtherHosts),
+        };
+        if let Subject::Route(prefix) = subject
+            && let Some((wider, routers)) = longest_match(&both[0], *prefix)
+            && let Some(primary) = sides[1].input.state.primary_router(*prefix)
+            && hosts[1].contains(&primary)
+        {
+            if !routers.contains(&primary) {
+                meter.add(routers.len() * HOST_STEPS);
+                hosts[0].clone_from(routers);
+                event = Some(HostEvent::Takeover(wider));
+            } else if event.is_none()
+                && sides[0].input.state.primary_router(*prefix) != Some(primary)
+            {
+                event = Some(HostEvent::Primary(primary));
+            }
+        }
+        changes.extend(event.map(|event| HostDiff { event, subject: subject.clone(), hosts }));
+    }
+    changes.sort_unstable();
+    changes
+}
+
+/// Returns the most specific subnet route that contains a prefix, with its routers.
+fn longest_match(hosts: &Hosts, prefix: IpNet) -> Option<(IpNet, &BTreeSet<NodeId>)> {
+    std::iter::successors(Some(prefix), IpNet::supernet)
+        .take_while(|route| route.prefix_len() > 0)
+        .find_map(|route| Some((route, hosts.get(&Subject::Route(route))?)))
+}
+
+fn hosts_of(side: &Side, config: &NetmapConfig, meter: &Meter) -> Hosts {
+    let state = &side.input.state;
+    let mut hosts = Hosts::new();
+    for node in side.carriers.iter().filter_map(|id| state.node(*id)) {
+        for route in node.active_routes() {
+            hosts.entry(Subject::Route(route)).or_default().insert(node.id);
+        }
+    }
+    for hosted in side.input.engine.services() {
+        let ready = hosted
+            .hosts
+            .iter()
+            .copied()
+            .filter(|id| side.is_usable(*id) && is_ready(state, &hosted.service, *id));
+        hosts.insert(Subject::Service(hosted.service.name.clone()), ready.collect());
+    }
+    let records = extra_records(&config.dns, state);
+    let by_address = records.iter().filter_map(|record| {
+        let address: IpAddr = record.value.parse().ok()?;
+        let target = match state.node_by_ip(address) {
+            Some(node) => AliasTarget::Node(node),
+            None => AliasTarget::Service(state.services().with_address(address)?),
+        };
+        Some((&record.name, target))
+    });
+    let aliases = state
+        .dns_aliases()
+        .filter_map(|alias| Some((&alias.name, state.alias_target(&alias.value)?)));
+    for (name, target) in by_address.chain(aliases).take_while(|_| !meter.is_exceeded()) {
+        let found = match target {
+            AliasTarget::Node(node) => side.is_usable(node.id).then(|| BTreeSet::from([node.id])),
+            AliasTarget::Service(service) => {
+                hosts.get(&Subject::Service(service.name.clone())).cloned()
+            }
+        };
+        meter.add(found.as_ref().map_or(0, BTreeSet::len) * HOST_STEPS);
+        hosts.entry(Subject::Name(name.clone())).or_default().extend(found.into_iter().flatten());
+    }
+    hosts
+}

@@ -1,0 +1,276 @@
+//! Effects of changes to a small tailnet.
+
+use std::sync::Arc;
+
+use hydrascale_proto::state::v1::caller::Credential;
+use hydrascale_state::testing::{Tailnet, done_id, op};
+use serde_json::{Value, json};
+
+use super::*;
+use crate::testing::config;
+
+const LAPTOP: NodeId = NodeId(1);
+const DESK: NodeId = NodeId(3);
+const DB: NodeId = NodeId(4);
+const ROUTER: NodeId = NodeId(5);
+const OFFICE: &str = "192.168.0.0/16";
+
+#[test]
+fn an_automatic_approval_shows_the_laptop_that_takes_over_a_subnet() {
+    let effects = effects_of(tailnet(), |net| {
+        edit(net, "/autoApprovers", json!({"routes": {OFFICE: ["autogroup:member"]}}));
+        route(net, LAPTOP, "192.168.1.0/24");
+    });
+    assert_has(
+        &effects,
+        "192.168.1.0/24 is taken over by laptop from router (route 192.168.0.0/16)",
+    );
+    assert_has(&effects, "alice, bob could route any part of 192.168.0.0/16 without approval");
+    assert_eq!(risks(&effects), ["takeover", "potential"]);
+}
+
+#[test]
+fn a_wider_rule_for_a_requestable_group_shows_who_could_use_it() {
+    let effects = effects_of(tailnet(), |net| edit(net, "/grants/2/dst", json!(["*"])));
+    assert_eq!(effects.gained.total, 0);
+    assert_has(
+        &effects,
+        "alice, bob could request group:oncall and reach \
+         alice, bob, tag:router (laptop, phone, desk, router): tcp:5432",
+    );
+    assert_eq!(risks(&effects), ["potential"]);
+}
+
+#[test]
+fn a_requestable_group_without_its_posture_is_wider() {
+    let rule = grant("group:oncall", "tag:db", "tcp:5432");
+    let effects = effects_of(tailnet(), |net| edit(net, "/grants/2", rule));
+    assert_has(&effects, "alice, bob could request group:oncall and reach tag:db (db): tcp:5432");
+}
+
+#[test]
+fn new_owners_of_a_tag_could_gain_its_access() {
+    let effects =
+        effects_of(tailnet(), |net| edit(net, "/tagOwners/tag:prod", json!(["autogroup:member"])));
+    assert_has(&effects, "alice, bob could assign tag:prod and reach tag:db (db): all ports");
+    assert_eq!(risks(&effects), ["potential"]);
+}
+
+#[test]
+fn an_empty_policy_opens_the_tailnet() {
+    let effects = effects_of(tailnet(), |net| net.set_policy("{}"));
+    assert_eq!(risks(&effects)[..2], ["open_tailnet", "wide_gain"]);
+    assert_eq!(effects.lost.total, 0);
+}
+
+#[test]
+fn a_subnet_and_a_name_lose_their_last_host() {
+    let mut net = tailnet();
+    net.add_alias("gateway.example.org", "router");
+    let effects = effects_of(net, |net| net.delete(ROUTER));
+    assert_has(&effects, "192.168.0.0/16 loses its last router (router)");
+    assert_has(&effects, "gateway.example.org loses its last host (router)");
+    assert_has(&effects, "alice, bob (laptop, phone, desk) -> 192.168.0.0/16: all ports");
+    assert_eq!(risks(&effects), ["last_host"]);
+}
+
+#[test]
+fn a_tagged_laptop_loses_its_owner() {
+    let effects = effects_of(tailnet(), |net| net.tag(LAPTOP, &["tag:prod"]));
+    assert_has(&effects, "laptop (alice) loses its owner and belongs to tag:prod");
+    assert_has(&effects, "tag:prod (laptop) -> tag:db (db): 0-21, 23-65535, udp:22");
+    assert!(risks(&effects).contains(&"owner_lost"));
+}
+
+#[test]
+fn routine_changes_have_effects_but_no_risk() {
+    let changes: [fn(&mut Tailnet); 6] = [
+        |net| net.rename(DESK, "tower"),
+        |net| net.delete(LAPTOP),
+        |net| net.suspend(2, true),
+        |net| route(net, DB, "10.0.0.0/24"),
+        |net| net.set_extra_record("wiki.example.org", "10.0.0.1"),
+        |net| edit(net, "/grants/0/ip", json!(["tcp:22", "tcp:443"])),
+    ];
+    for change in changes {
+        let effects = effects_of(tailnet(), change);
+        assert!(!effects.is_empty() && !effects.is_risky(), "{effects:#?}");
+    }
+    assert!(effects_of(tailnet(), |_| {}).is_empty());
+}
+
+#[test]
+fn only_the_difference_is_listed_and_cited() {
+    let rule = grant("autogroup:member", "tag:db", "tcp:22-23");
+    let comparison = compare(tailnet(), |net| edit(net, "/grants/0", rule));
+    let effects = comparison.effects(&Authority::UNLIMITED);
+    assert_has(&effects, "alice (laptop, phone) -> tag:db (db): tcp:23");
+    assert_has(&effects, "bob (desk) -> tag:db (db): tcp:22-23");
+    let [gained, lost] = comparison.cited();
+    assert_eq!((gained.entries.len(), lost.entries.len()), (2, 0));
+    assert_eq!(gained.entries[0].src.selector, "autogroup:member");
+}
+
+#[test]
+fn access_between_the_nodes_of_each_user_has_a_condition() {
+    let mut net = tailnet();
+    net.join(6, 106, "bob").unwrap();
+    edit(&mut net, "/grants", json!([]));
+    let own = json!([grant("autogroup:member", "autogroup:self", "*")]);
+    assert_has(
+        &effects_of(net, |net| edit(net, "/grants", own)),
+        "alice, bob (laptop, phone, desk, host6) -> alice, bob (laptop, phone, desk, host6): \
+         all ports (only between nodes of the same user)",
+    );
+}
+
+#[test]
+fn an_ssh_login_without_its_check_is_a_gain_once_the_node_runs_ssh() {
+    let rule = |action: &str| json!([{"action": action, "src": ["alice@"], "dst": ["tag:db"], "users": ["root"]}]);
+    for (hostinfo, suffix) in [
+        (r#"{"sshHostKeys": ["ssh-ed25519 AAAA"]}"#, ""),
+        ("{}", ", once Tailscale SSH is on and port 22 is open"),
+    ] {
+        let mut net = tailnet();
+        net.report(DB, hostinfo);
+        edit(&mut net, "/ssh", rule("check"));
+        let effects = effects_of(net, |net| edit(net, "/ssh", rule("accept")));
+        assert_has(&effects, &format!("alice (laptop, phone) -> tag:db (db): ssh:root{suffix}"));
+    }
+}
+
+#[test]
+fn a_user_without_a_node_could_gain_a_capability() {
+    let mut net = tailnet();
+    net.ok(op::create_user("carol"));
+    let rule = json!({"src": ["carol@"], "dst": ["tag:db"], "app": {"a.test/b": [{"mode": "rw"}]}});
+    assert_has(
+        &effects_of(net, |net| edit(net, "/grants/3", rule)),
+        r#"carol could sign in on a device and reach tag:db (db): app:a.test/b {"mode":"rw"}"#,
+    );
+}
+
+#[test]
+fn the_fingerprint_ignores_presence_and_covers_what_is_left_out() {
+    let delete_all = |prepare: fn(&mut Tailnet)| {
+        let mut net = tailnet();
+        for number in 6..=80 {
+            net.join(number, number + 100, "bob").unwrap();
+        }
+        prepare(&mut net);
+        effects_of(net, |net| (1..=80).for_each(|id| net.delete(NodeId(id))))
+    };
+    let plain = delete_all(|_| {});
+    assert_eq!((plain.nodes.items.len(), plain.nodes.total), (50, 80));
+    let online = delete_all(|net| {
+        net.start_replica(1);
+        net.connect(ROUTER, 1);
+    });
+    assert_eq!(online.fingerprint, plain.fingerprint);
+    let renamed = delete_all(|net| net.rename(NodeId(80), "last"));
+    assert_eq!(renamed.sections(), plain.sections());
+    assert_ne!(renamed.fingerprint, plain.fingerprint);
+}
+
+#[test]
+fn a_caller_cannot_tell_apart_what_it_may_not_read() {
+    for scopes in [&["dns"][..], &["devices:core"], &["devices:core", "user:2"]] {
+        let [closed, open] = [r#"{"grants": []}"#, "{}"].map(|policy| {
+            let mut net = tailnet();
+            net.set_policy(policy);
+            let key = Credential::ApiKeyId(done_id(&net.ok(op::api_key(1, None, scopes))));
+            let caller = Authority::of_caller(&net.state, Some(&key)).unwrap();
+            compare(net, |net| net.delete(LAPTOP)).effects(&caller)
+        });
+        assert_eq!(closed, open);
+        assert!(open.filtered);
+        assert_eq!(json!(open).to_string().contains("laptop"), scopes == ["devices:core"]);
+    }
+}
+
+#[test]
+fn a_comparison_at_its_limit_says_so_and_invents_nothing() {
+    let net = tailnet();
+    let same = input(&net);
+    for limit in (0..6000).step_by(100) {
+        let comparison =
+            Comparison::within([&same, &same], &config(), net.now, &Meter::new("steps", limit));
+        let effects = comparison.effects(&Authority::UNLIMITED);
+        assert_eq!(risks(&effects), ["incomplete"]);
+        assert!(effects.sections().is_empty());
+    }
+}
+
+fn tailnet() -> Tailnet {
+    let mut net = Tailnet::builder().user("alice").user("bob").build();
+    for (number, name) in (1..).zip(["laptop", "phone", "desk", "db", "router"]) {
+        let id = net.join(number, number + 100, if number < 3 { "alice" } else { "bob" }).unwrap();
+        net.rename(id, name);
+    }
+    net.set_policy(&policy().to_string());
+    net.tag(DB, &["tag:db"]);
+    net.tag(ROUTER, &["tag:router"]);
+    route(&mut net, ROUTER, OFFICE);
+    net.ok(op::requestable("group:oncall"));
+    net
+}
+
+fn policy() -> Value {
+    let mut on_call = grant("group:oncall", "tag:db", "tcp:5432");
+    on_call["srcPosture"] = json!(["posture:mac"]);
+    json!({
+        "groups": {"group:oncall": [], "group:leads": []},
+        "tagOwners": {"tag:db": [], "tag:router": [], "tag:prod": []},
+        "postures": {"posture:mac": ["node:os == 'macos'"]},
+        "autoApprovers": {},
+        "ssh": [],
+        "grants": [
+            grant("alice@", "tag:db", "tcp:22"),
+            grant("autogroup:member", OFFICE, "*"),
+            on_call,
+            grant("tag:prod", "tag:db", "*"),
+        ],
+    })
+}
+
+fn grant(src: &str, dst: &str, ip: &str) -> Value {
+    json!({"src": [src], "dst": [dst], "ip": [ip]})
+}
+
+/// Sets the initial policy with one value replaced.
+fn edit(net: &mut Tailnet, pointer: &str, value: Value) {
+    let mut edited = policy();
+    *edited.pointer_mut(pointer).unwrap() = value;
+    net.set_policy(&edited.to_string());
+}
+
+fn route(net: &mut Tailnet, node: NodeId, prefix: &str) {
+    net.report(node, &json!({"OS": "linux", "RoutableIPs": [prefix]}).to_string());
+    net.set_routes(node, &[prefix]);
+}
+
+fn input(net: &Tailnet) -> NetmapInput {
+    let input = NetmapInput::of(0, Arc::new(net.state.clone()));
+    assert!(input.engine.parse_errors().is_none(), "{:?}", input.engine.parse_errors());
+    input
+}
+
+fn compare(mut net: Tailnet, change: impl FnOnce(&mut Tailnet)) -> Comparison {
+    let before = input(&net);
+    change(&mut net);
+    Comparison::of(&before, &input(&net), &config(), net.now)
+}
+
+fn effects_of(net: Tailnet, change: impl FnOnce(&mut Tailnet)) -> Effects {
+    compare(net, change).effects(&Authority::UNLIMITED)
+}
+
+fn risks(effects: &Effects) -> Vec<&str> {
+    effects.risks.iter().map(|risk| risk.code.as_str()).collect()
+}
+
+#[track_caller]
+fn assert_has(effects: &Effects, text: &str) {
+    let sections = effects.sections();
+    assert!(sections.iter().any(|(_, texts)| texts.items.contains(&text)), "{sections:#?}");
+}

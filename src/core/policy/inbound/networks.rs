@@ -1,0 +1,113 @@
+//! Access to and from addresses that belong to no node.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hydrascale_types::Meter;
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
+
+use super::{ENTRY_STEPS, End, Services};
+use crate::engine::Engine;
+use crate::explain::access::region::Set;
+use crate::filter::source_sets::parse;
+use crate::services::HostedService;
+use crate::sets::address_set::AddressSet;
+use crate::sets::ranges::internet;
+
+const INTERNET: &str = "autogroup:internet";
+
+/// Addresses, by the services that are open. The entries can overlap.
+#[derive(Default, PartialEq, Eq)]
+pub struct Networks(BTreeMap<Services, Vec<AddressSet>>);
+
+impl Networks {
+    pub(super) fn add(&mut self, services: &Services, addresses: AddressSet, meter: &Meter) {
+        if !addresses.is_empty() && !services.is_empty() {
+            meter.add((addresses.ranges().len() + services.ranges()) * ENTRY_STEPS);
+            self.0.entry(services.clone()).or_default().push(addresses);
+        }
+    }
+
+    fn entries(&self) -> impl Iterator<Item = (&Services, AddressSet)> {
+        self.0.iter().map(|(services, sets)| (services, AddressSet::union_of(sets)))
+    }
+
+    /// Returns the access that `other` lacks, with its [`End::networks`]; nothing if that exceeds the
+    /// meter. `engine` names the services.
+    pub fn without(
+        &self,
+        other: &Self,
+        engine: &Engine,
+        meter: &Meter,
+    ) -> Vec<(Vec<String>, Services)> {
+        if self == other {
+            return Vec::new();
+        }
+        let mut left = Self(self.0.clone());
+        for (closed, hole) in other.entries() {
+            let mut next = Self::default();
+            for (services, addresses) in left.entries() {
+                meter.add(hole.ranges().len() + closed.ranges());
+                if meter.is_exceeded() {
+                    return Vec::new();
+                }
+                next.add(services, addresses.minus(&hole), meter);
+                next.add(&services.minus(closed), addresses.intersection(&hole), meter);
+            }
+            left = next;
+        }
+        let mut by_addresses: BTreeMap<AddressSet, Vec<&Services>> = BTreeMap::new();
+        for (services, addresses) in left.entries() {
+            by_addresses.entry(addresses).or_default().push(services);
+        }
+        meter.add(by_addresses.len() * engine.plan.services.len());
+        let all = by_addresses.into_iter();
+        all.map(|(addresses, open)| (names(&addresses, engine), Services::union_of(open))).collect()
+    }
+}
+
+impl End {
+    /// Returns the addresses of the networks.
+    pub(crate) fn addresses(&self, engine: &Engine) -> AddressSet {
+        let sets = self.networks.iter().filter_map(|name| match engine.plan.service(name) {
+            Some(planned) => Some(service_addresses(&planned.hosted)),
+            None if name == INTERNET => Some(internet().clone()),
+            None => parse(name),
+        });
+        AddressSet::union_of(&Vec::from_iter(sets))
+    }
+}
+
+fn names(addresses: &AddressSet, engine: &Engine) -> Vec<String> {
+    let mut named = BTreeMap::new();
+    for hosted in engine.services() {
+        if hosted.service.addresses.iter().any(|address| addresses.contains(*address)) {
+            named.insert(hosted.service.name.clone(), service_addresses(hosted));
+        }
+    }
+    let has_internet = |is_ipv6| addresses.covers(&internet().intersection(&family(is_ipv6)));
+    if has_internet(false) || has_internet(true) {
+        named.insert(INTERNET.to_owned(), internet().clone());
+    }
+    let rest = addresses.minus(&AddressSet::union_of(named.values()));
+    named.into_keys().chain(rest.texts()).collect()
+}
+
+fn service_addresses(hosted: &HostedService) -> AddressSet {
+    AddressSet::of(hosted.service.addresses.iter().copied().map(IpNet::from))
+}
+
+/// Returns all addresses of a family.
+pub(super) fn family(is_ipv6: bool) -> AddressSet {
+    match is_ipv6 {
+        true => AddressSet::of([IpNet::V6(Ipv6Net::default())]),
+        false => AddressSet::of([IpNet::V4(Ipv4Net::default())]),
+    }
+}
+
+/// Returns the addresses to which routes lead. An exit node forwards only to the internet.
+pub(super) fn routed(routes: &BTreeSet<IpNet>) -> AddressSet {
+    let [exits, subnets] = [true, false].map(|is_exit| {
+        AddressSet::of(routes.iter().copied().filter(|route| (route.prefix_len() == 0) == is_exit))
+    });
+    exits.intersection(internet()).union(&subnets)
+}

@@ -1,0 +1,137 @@
+//! Decoding of packet filters and SSH policies.
+
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::net::IpAddr;
+use std::rc::Rc;
+
+use hydrascale_types::Meter;
+use hydrascale_types::tailcfg::{FilterRule, PortRange, SshPolicy};
+
+use super::{Admission, ENTRY_STEPS, Inbound, Services, Sources};
+use crate::budget::allowance::LIST_REFERENCE;
+use crate::budget::caps_bytes;
+use crate::engine::Engine;
+use crate::explain::access::services::capability_names;
+use crate::filter::source_sets::parse;
+use crate::plan::{SourceFormat, SourceNo};
+use crate::sets::address_set::AddressSet;
+use crate::sets::node_set::NodeSet;
+use crate::sets::ranges::everything;
+
+/// Sources, with a hash of their addresses unless there are none.
+type SourceList = (Option<u64>, Sources);
+
+/// Reader for the nodes of one engine. It resolves each list of sources once.
+pub struct InboundReader<'a> {
+    engine: &'a Engine,
+    meter: &'a Meter,
+    addresses: Rc<[IpAddr]>,
+    subnets: AddressSet,
+    /// Lists of sources, by their entries.
+    lists: BTreeMap<Vec<String>, Rc<SourceList>>,
+}
+
+impl<'a> InboundReader<'a> {
+    /// Creates a reader for a tailnet whose nodes have these addresses.
+    pub fn new(engine: &'a Engine, mut addresses: Vec<IpAddr>, meter: &'a Meter) -> Self {
+        addresses.sort_unstable();
+        let subnets = AddressSet::of(engine.table.approved_routes.subnet_routes().copied());
+        Self { engine, meter, addresses: addresses.into(), subnets, lists: BTreeMap::new() }
+    }
+
+    /// Reads the results of one node; the filter can be an [`Engine::abridged_filter`]. Rules are
+    /// missing if the meter is exceeded afterwards.
+    pub fn read(&mut self, rules: Vec<FilterRule>, ssh: SshPolicy) -> Inbound {
+        let meter = self.meter;
+        let mut merged: BTreeMap<(AddressSet, Services), Sources> = BTreeMap::new();
+        let mut filter = Vec::new();
+        for mut rule in rules.into_iter().take_while(|_| !meter.is_exceeded()) {
+            let list = self.list(std::mem::take(&mut rule.src_ips));
+            let (hash, sources) = &*list;
+            for opened in opened_by(&rule, meter).into_iter().take_while(|_| !meter.is_exceeded()) {
+                let all = merged.entry(opened).or_default();
+                all.nodes.add(&sources.nodes);
+                all.subnets = all.subnets.union(&sources.subnets);
+                meter.add(all.nodes.words().len() + all.subnets.ranges().len() * ENTRY_STEPS);
+            }
+            // A rule whose list turns out to be empty is not sent.
+            filter.extend(hash.map(|hash| (hash, rule)));
+        }
+        let mut logins: BTreeMap<IpAddr, Vec<usize>> = BTreeMap::new();
+        for (index, rule) in ssh.rules.iter().enumerate() {
+            let entries = rule.principals.len() + rule.ssh_users.len() + rule.accept_env.len();
+            meter.add(entries * ENTRY_STEPS);
+            for address in rule.principals.iter().filter_map(|source| source.node_ip.parse().ok()) {
+                logins.entry(address).or_default().push(index);
+            }
+        }
+        let admissions =
+            merged.into_iter().map(|((to, services), from)| Admission { from, to, services });
+        let addresses = Rc::clone(&self.addresses);
+        Inbound { addresses, admissions: admissions.collect(), filter, ssh, logins }
+    }
+
+    fn list(&mut self, texts: Vec<String>) -> Rc<SourceList> {
+        self.meter.add(texts.len() * ENTRY_STEPS);
+        if let Some(known) = self.lists.get(&texts) {
+            return Rc::clone(known);
+        }
+        let entries = texts.iter().filter_map(|text| match text.strip_prefix(LIST_REFERENCE) {
+            Some(number) => self.referenced(number.parse().ok()?),
+            None => parse(text),
+        });
+        // The addresses of services are removed only from the lists that are written.
+        let all = AddressSet::union_of(&Vec::from_iter(entries))
+            .minus(&self.engine.plan.services_in_sources);
+        let mut nodes = NodeSet::default();
+        for range in all.ranges() {
+            let (first, last) = range.ends();
+            let start = self.addresses.partition_point(|address| *address < first);
+            let inside = self.addresses.iter().skip(start).take_while(|address| **address <= last);
+            nodes.insert_range(start..start + inside.count());
+        }
+        self.meter.add(8 * (all.ranges().len() + nodes.words().len()));
+        let hash = (!all.is_empty())
+            .then(|| BuildHasherDefault::<DefaultHasher>::default().hash_one(&all));
+        let list = Rc::new((hash, Sources { nodes, subnets: all.intersection(&self.subnets) }));
+        self.lists.insert(texts, Rc::clone(&list));
+        list
+    }
+
+    /// Returns the addresses that a filter lists for a source of the plan.
+    fn referenced(&self, number: SourceNo) -> Option<AddressSet> {
+        let Engine { plan, terms, table, .. } = self.engine;
+        let source = plan.sources.get(number)?;
+        if source.format == SourceFormat::Any {
+            return Some(everything().clone());
+        }
+        let listed = Vec::from_iter(terms.each(&source.terms).map(|term| terms.for_listing(term)));
+        let sets =
+            listed.iter().flat_map(|term| [&term.scope.addresses, term.node_addresses(table)]);
+        Some(AddressSet::union_of(sets.inspect(|set| self.meter.add(set.ranges().len()))))
+    }
+}
+
+/// Returns the destinations of a rule, each with what the rule opens there.
+fn opened_by(rule: &FilterRule, meter: &Meter) -> Vec<(AddressSet, Services)> {
+    let mut by_entry: BTreeMap<&str, Vec<PortRange>> = BTreeMap::new();
+    for open in rule.dst_ports.iter().flatten() {
+        meter.add(ENTRY_STEPS);
+        by_entry.entry(&open.ip).or_default().push(open.ports);
+    }
+    let mut by_services: BTreeMap<Services, Vec<AddressSet>> = BTreeMap::new();
+    for (entry, ports) in by_entry {
+        let services = Services::of_ports(&rule.ip_proto, &ports);
+        by_services.entry(services).or_default().extend(parse(entry));
+    }
+    for grant in rule.cap_grant.iter().flatten() {
+        meter.add(caps_bytes(&grant.cap_map) + grant.dsts.len() * ENTRY_STEPS);
+        let services = Services::of_names(capability_names(&grant.cap_map));
+        by_services.entry(services).or_default().push(AddressSet::of(grant.dsts.iter().copied()));
+    }
+    by_services
+        .into_iter()
+        .map(|(services, sets)| (AddressSet::union_of(&sets), services))
+        .collect()
+}
