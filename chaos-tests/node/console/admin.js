@@ -7,6 +7,12 @@ const axe = require('axe-core');
 const TIMEOUT_MS = 120_000;
 const QUIET_FRAMES = 5;
 
+/** Runs in the page. Accepts each question about the effects of a change, except during `answerQuestions`. */
+function acceptQuestions() {
+  const accept = () => window.keepsQuestions || document.querySelector('[role=alertdialog] .danger')?.click();
+  new MutationObserver(accept).observe(document, { childList: true, subtree: true });
+}
+
 class Admin {
   /** Script errors, errors in the browser's console, and requests to other hosts. */
   #problems = [];
@@ -19,6 +25,7 @@ class Admin {
     const options = { viewport: { width: 1280, height: 760 }, reducedMotion: 'reduce', ignoreHTTPSErrors: true };
     const context = await browser.newContext(options);
     context.setDefaultTimeout(TIMEOUT_MS);
+    await context.addInitScript(acceptQuestions);
     return new Admin(await context.newPage(), serverUrl);
   }
 
@@ -105,6 +112,19 @@ class Admin {
   async confirm(name) {
     await this.page.getByRole('dialog').getByRole('button', { name, exact: true }).click();
     await this.page.getByRole('dialog').waitFor({ state: 'detached' });
+  }
+
+  /** Leaves the questions about the effects of changes to `steps`. */
+  async answerQuestions(steps) {
+    await this.page.evaluate(() => (window.keepsQuestions = true));
+    await steps();
+    await this.page.evaluate(() => (window.keepsQuestions = false));
+  }
+
+  /** Waits for an effect of a change that contains all texts. */
+  seeEffect(...texts) {
+    const items = texts.reduce((items, hasText) => items.filter({ hasText }), this.page.locator('.effects li'));
+    return items.first().waitFor();
   }
 
   see(text) {

@@ -54,7 +54,7 @@ module.exports = async ({ open }) => {
     text.replace('["group:sales"], "dst": ["tag:crm"]', '["group:sales"], "dst": ["tag:staging"]'),
   );
   await admin.click('Review changes');
-  await admin.seeRow('tcp:443');
+  await admin.seeEffect('tcp:443');
   await take('policy-review');
   await admin.fill('Comment', 'Sales shows demos on staging');
   await admin.confirm('Save');

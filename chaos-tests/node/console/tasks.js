@@ -103,8 +103,8 @@ const TASKS = {
     const grant = `{"src": ["tag:web"], "dst": ["tag:db"], "ip": ["tcp:${round}000"]},`;
     await admin.editPolicy((text) => text.replace('"grants": [', `"grants": [\n    ${grant}`));
     await admin.click('Review changes');
-    await admin.seeRow(`tablet${round}`, 'db', `tcp:${round}000`);
-    await admin.see('No node loses access.');
+    await admin.seeEffect('db', `tcp:${round}000`);
+    await admin.seeNo('Lost access');
     await admin.confirm('Save');
     await admin.seeNo('Review changes');
     await clientSees('db', 'status', `tablet${round}`);
@@ -194,6 +194,23 @@ async function offboard(admin) {
   await admin.page.getByRole('heading', { name: 'Revoked', exact: true }).waitFor();
   await admin.seeRow(`pre-auth key ${preAuthKey.id}`, 'tag:web');
   await admin.confirm('Close');
+}
+
+async function keepTheOnlyRouter(admin) {
+  await admin.select('router');
+  await admin.click('Remove');
+  await admin.answerQuestions(async () => {
+    await admin.page.getByRole('dialog').getByRole('button', { name: 'Remove', exact: true }).click();
+    await admin.seeEffect('10.1.0.0/16');
+    await admin.checkAxe('question');
+    await administer('nodes approve-routes router --remove 10.1.0.0/16');
+    await admin.click('Apply');
+    await admin.see('The effects have changed');
+    await admin.click('Cancel');
+  });
+  await admin.see('the change was not applied');
+  await admin.confirm('Cancel');
+  await administer('nodes approve-routes router --add 10.1.0.0/16');
 }
 
 async function manyUsers(admin) {
@@ -304,6 +321,7 @@ module.exports = async ({ open }) => {
     await admin.page.close();
     await ask({ start: victim });
   }
+  await keepTheOnlyRouter(admin);
   await dnsOfGroups(admin);
   await cleanUp(admin);
   await offboard(admin);

@@ -19,6 +19,8 @@ export class ApiError extends Error {
     readonly status = 0,
     /** Invalid part of the request, such as `body.tags`. */
     readonly location = '',
+    /** Current effects of a change, if they differ from `ifEffects`. */
+    readonly dryRun?: unknown,
   ) {
     super(message);
   }
@@ -27,6 +29,8 @@ export class ApiError extends Error {
 export interface Options {
   body?: unknown;
   ifMatch?: string;
+  /** Fingerprint of the effects that the user has confirmed. */
+  ifEffects?: string;
   timeoutMs?: number;
   key?: string;
   /** True if the request changes nothing, although its method is not GET. */
@@ -70,6 +74,7 @@ export async function send(request: string, options: Options = {}): Promise<Resp
   };
   if (options.body) headers['Content-Type'] = 'application/json';
   if (options.ifMatch) headers['If-Match'] = options.ifMatch;
+  if (options.ifEffects) headers['If-Effects'] = options.ifEffects;
   let url = `api${path}`;
   if (options.followsProbe && performance.now() < confirmed.until) {
     url += `${path.includes('?') ? '&' : '?'}consistency=stale`;
@@ -128,5 +133,5 @@ async function errorOf(response: Response) {
   const message: string = body.message ?? `the server answered with status ${response.status}`;
   // API v2 puts the location before the message.
   const [, location, rest] = /^((?:body|query|path)(?:\.\S+)?): (.*)$/s.exec(message) ?? [];
-  return new ApiError(rest ?? message, response.status, body.errors?.[0]?.location ?? location);
+  return new ApiError(rest ?? message, response.status, body.errors?.[0]?.location ?? location, body.dryRun);
 }

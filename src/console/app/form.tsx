@@ -3,6 +3,7 @@
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { type ApiError, asError, cancelChanges } from './api';
+import { question } from './dry_run';
 import type { Resource } from './live';
 import type { MenuItem } from './menu';
 import { redraw, useRedraw } from './redraw';
@@ -168,6 +169,7 @@ export function openDialog(props: DialogProps) {
 }
 
 export function closeDialog() {
+  question?.answer('no');
   // Unlike a removal, this returns the focus to the button that has opened the dialog.
   document.querySelector('dialog')?.close();
   dialog = undefined;

@@ -2,8 +2,9 @@
 //
 // A probe reads the log index every second. When it changes, the responses that the page shows are loaded again.
 
-import { type ApiError, type Options, asError, call, confirmIndex, noteChange, send, storedKey } from './api';
+import { type ApiError, type Options, asError, confirmIndex, noteChange, send, storedKey } from './api';
 import { setClock } from './clock';
+import { type ChangeOptions, callReviewed } from './dry_run';
 import { redraw } from './redraw';
 import type { Session } from './types';
 
@@ -77,16 +78,21 @@ export function hurry(path: string) {
   if (entry) entry.notBefore = Math.min(entry.notBefore, entry.confirmedAt + PROBE_INTERVAL_MS);
 }
 
-/** Sends a request that changes something, and loads the page's data again. */
-export async function change<T>(request: string, body?: unknown, options: Options = {}): Promise<T> {
+/** Sends a request that changes something, after a question if it is risky, and loads the page's data again. */
+export async function change<T>(request: string, body?: unknown, options: ChangeOptions<T> = {}): Promise<T> {
   try {
-    return await call<T>(request, { ...options, body });
+    return await callReviewed<T>(request, { ...options, body });
   } finally {
-    noteChange();
-    generation += 1;
-    entries.forEach((entry) => (entry.notBefore = 0));
-    redraw();
+    reload();
   }
+}
+
+/** Loads the page's data again after a change. */
+export function reload() {
+  noteChange();
+  generation += 1;
+  entries.forEach((entry) => (entry.notBefore = 0));
+  redraw();
 }
 
 /** Returns true if the session has a scope, such as `dns` or `dns:read`. */

@@ -8,6 +8,7 @@ import './styles/guides.css';
 import { render } from 'preact';
 import { useLayoutEffect } from 'preact/hooks';
 import { storedKey } from './api';
+import { OpenQuestion } from './effects';
 import { OpenDialog, closeDialog } from './form';
 import { Frame, Outage } from './frame';
 import { live, startProbes } from './live';
@@ -30,6 +31,7 @@ function App() {
     <>
       {live.session && <Frame />}
       <OpenDialog />
+      <OpenQuestion />
       <Outage />
     </>
   );

@@ -1,12 +1,10 @@
 // One request for each of many machines.
 
-import { ApiError, asError, call, changeSignal } from '../api';
+import { ApiError, asError, changeSignal } from '../api';
+import { callReviewed } from '../dry_run';
 import type { Values } from '../form';
-import { change } from '../live';
+import { reload } from '../live';
 import { some } from '../text';
-
-/** Number of requests at a time; a browser has six connections, and the page needs some. */
-const REQUESTS_MAX = 4;
 
 /** Machine, or a user with its name in this form. */
 type Named = { id: string; givenName: string };
@@ -27,24 +25,24 @@ export function forEach<T extends Named>(
 ) {
   const done = new Set<string>();
   return async (values: Values) => {
-    const [queue, failures] = [[...machines], [] as [T, ApiError][]];
+    const failures: [T, ApiError][] = [];
     const signal = changeSignal();
-    const work = async () => {
-      for (let machine; (machine = queue.shift()); ) {
-        const key = JSON.stringify([machine.id, values]);
-        if (done.has(key)) continue;
-        try {
-          const [line, body] = await request(machine, values);
-          if (signal.aborted) return;
-          // The list is loaded again only after the last requests.
-          await (queue.length < REQUESTS_MAX ? change(line, body) : call(line, { body }));
-          done.add(key);
-        } catch (error) {
-          failures.push([machine, asError(error)]);
-        }
+    const series = machines.length > 1 ? { isAccepted: false } : undefined;
+    // One at a time, so that each preview includes the earlier changes.
+    for (const machine of machines) {
+      const key = JSON.stringify([machine.id, values]);
+      if (done.has(key)) continue;
+      try {
+        signal.throwIfAborted();
+        const [line, body] = await request(machine, values);
+        signal.throwIfAborted();
+        await callReviewed(line, { body, series });
+        done.add(key);
+      } catch (error) {
+        failures.push([machine, asError(error)]);
       }
-    };
-    await Promise.all(Array.from({ length: REQUESTS_MAX }, work));
+    }
+    reload();
     if (failures.length === 0) return;
     const [[, first], failed] = [failures[0], failures.map(([machine]) => machine)];
     const scope = machines.length > 1 ? `failed for ${failed.length} of ${machines.length} (${listed(failed)}): ` : '';

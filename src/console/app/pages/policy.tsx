@@ -2,6 +2,7 @@
 
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import { asError } from '../api';
+import { type DryRun, dryRun } from '../dry_run';
 import { DialogButton, type Values } from '../form';
 import { canEditPolicy, change, live } from '../live';
 import { useCheck } from '../policy/check';
@@ -104,9 +105,9 @@ function usePlace(inForce: string, shown: string) {
 }
 
 function DraftActions({ text, base, canSave }: { text: string; base: Stored; canSave: boolean }) {
-  async function save({ comment }: Values) {
+  async function save({ comment }: Values, shown?: DryRun) {
     try {
-      await change('PUT /v1/policy', { policy: text, comment }, { ifMatch: base.etag });
+      await change('PUT /v1/policy', { policy: text, comment }, { ifMatch: base.etag, shown });
     } catch (error) {
       // After a conflict, the page offers the merge.
       if (asError(error).status !== 412) throw error;
@@ -115,8 +116,9 @@ function DraftActions({ text, base, canSave }: { text: string; base: Stored; can
   const fields = [
     { name: 'comment', label: 'Comment', hint: 'The history shows it with this version.', isOptional: true },
   ];
+  const preview = (policy: string) => dryRun('PUT /v1/policy', { body: { policy } });
   const review = () =>
-    openReview({ title: 'Review changes', before: base.text, after: text, fields, submit: 'Save', action: save });
+    openReview({ title: 'Review changes', before: base.text, after: text, fields, submit: 'Save', preview, save });
   const discard = () => ({ title: 'Discard the draft', isDestructive: true, action: async () => setDraft(null) });
   return (
     <>

@@ -1,6 +1,7 @@
 // Stored versions of the policy, and the return to one of them.
 
 import { call } from '../api';
+import { type DryRun, dryRun } from '../dry_run';
 import { openLater } from '../form';
 import { canEditPolicy, change, read } from '../live';
 import type { GetPolicyVersionResponse, ListPolicyVersionsResponse, PolicyVersion as Version } from '../openapi';
@@ -68,7 +69,17 @@ async function showChanges(shown: Version, versions: Version[]) {
 /** Shows the effect of a return to a version. */
 async function compare(version: number, current: Stored) {
   const title = `Return to version ${version}`;
-  const rollBack = () => change('POST /v1/policy/rollback', { version }, { ifMatch: current.etag });
-  const action = canEditPolicy() ? rollBack : undefined;
-  await openReview({ title, before: current.text, after: textOf(version), submit: 'Roll back', action });
+  const texts = { title, before: current.text, after: textOf(version) };
+  if (!canEditPolicy()) return openReview({ ...texts, preview: previewAsReader });
+  const request = 'POST /v1/policy/rollback';
+  await openReview({
+    ...texts,
+    submit: 'Roll back',
+    preview: () => dryRun(request, { body: { version } }),
+    save: (_, shown) => change(request, { version }, { ifMatch: current.etag, shown }),
+  });
 }
+
+/** A dry run would need the right to change the policy. */
+const previewAsReader = async (policy: string) =>
+  (await call<{ dryRun?: DryRun }>('POST /v1/policy/preview', { body: { policy } })).dryRun;
