@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 
+use crate::client::WriteMode;
+
 /// Flags accepted by every command.
 #[derive(Clone, Debug, Args)]
 pub struct GlobalArgs {
@@ -21,6 +23,9 @@ pub struct GlobalArgs {
     /// Do not ask for confirmation
     #[arg(long, global = true)]
     pub(super) force: bool,
+    /// Follows from `--dry-run`, `--force` and the terminal.
+    #[arg(skip)]
+    pub(super) write_mode: WriteMode,
 }
 
 /// Name by which a group of commands was called.

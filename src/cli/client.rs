@@ -5,6 +5,7 @@
 
 mod address;
 mod download;
+mod review;
 mod stream;
 mod tls;
 
@@ -14,6 +15,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
+use hydrascale_api_types::dry_run::{DryRun, IF_EFFECTS};
 use hydrascale_api_types::health::HEALTH;
 use hydrascale_api_types::{Call, File, Method, NoBody};
 use hydrascale_config::{ApiSecret, ClientConfig};
@@ -30,6 +32,7 @@ use self::stream::{ConnectError, Stream};
 use crate::value::Value;
 
 pub use self::address::AddressError;
+pub(crate) use self::review::{Question, Review, WriteMode};
 pub use self::tls::TlsError;
 
 /// Maximum size of a response; a list of 100,000 nodes is smaller.
@@ -104,12 +107,29 @@ pub enum ClientError {
     /// The body of the request cannot be written as JSON.
     #[error("cannot encode the request")]
     Encode(#[source] serde_json::Error),
+    /// The replica at this address has no dry runs.
+    #[error("a dry run needs version 0.2.0, and {0} is older: upgrade it; nothing was changed")]
+    NoDryRun(String),
+    /// `--dry-run` has stopped the command before its write. The program prints this as a result.
+    #[error("dry run: nothing was changed")]
+    Previewed {
+        /// Effects of the write, for people.
+        text: String,
+        /// Response of the replica.
+        dry_run: Box<DryRun>,
+    },
+    /// The user has declined the write. The program prints this as a result.
+    #[error("{0}")]
+    Declined(String),
+    /// The question before the write got no answer.
+    #[error("nothing was changed")]
+    Unanswered(#[source] Box<dyn Error + Send + Sync>),
 }
 
 /// Outcome of a request to one address.
 enum Attempt {
-    /// The request is complete, with the body of the response or an error.
-    Answered(Result<Bytes, ClientError>),
+    /// The request is complete, with a response or an error.
+    Answered(Result<ApiResponse, ClientError>),
     /// The request had no effect, so the next address may be tried.
     Next(String),
     /// Like `Next`, but the replica has answered.
@@ -117,20 +137,59 @@ enum Attempt {
 }
 
 /// Request that can be sent to any of the addresses.
+#[derive(Clone)]
 struct ApiRequest<'a> {
     method: Method,
+    is_write: bool,
     uri: &'a str,
+    dry_run_uri: String,
     body: Bytes,
     if_match: Option<&'a str>,
+    /// Fingerprint of the effects that the user has confirmed.
+    if_effects: Option<&'a str>,
 }
 
 impl<'a> ApiRequest<'a> {
     fn new<Q, R>(call: &'a Call<Q, R>) -> Self {
-        Self { method: call.method(), uri: call.uri(), body: Bytes::new(), if_match: None }
+        Self {
+            method: call.method(),
+            is_write: call.route().permission.has_effect(),
+            uri: call.uri(),
+            dry_run_uri: call.dry_run().uri().to_owned(),
+            body: Bytes::new(),
+            if_match: None,
+            if_effects: None,
+        }
+    }
+
+    fn with_body<Q: Serialize, R>(call: &'a Call<Q, R>, body: &Q) -> Result<Self, ClientError> {
+        let json = serde_json::to_vec(body).map_err(ClientError::Encode)?;
+        Ok(Self { body: json.into(), ..Self::new(call) })
+    }
+}
+
+/// Response of a replica, which may be a refusal.
+struct ApiResponse {
+    address: Address,
+    status: StatusCode,
+    body: Bytes,
+}
+
+impl ApiResponse {
+    fn decode<R: DeserializeOwned>(&self) -> Result<R, ClientError> {
+        match self.status.is_success() {
+            true => decode(&self.address, &self.body),
+            false => Err(ClientError::Refused(self.problem())),
+        }
+    }
+
+    fn problem(&self) -> String {
+        problem(self.status, &self.body)
     }
 }
 
 /// Client of the REST API.
+#[derive(Clone)]
 pub struct ApiClient {
     addresses: Vec<Address>,
     api_key: Option<ApiSecret>,
@@ -138,6 +197,7 @@ pub struct ApiClient {
     prefix: String,
     timeout: Duration,
     tls: tls::Connector,
+    pub(crate) review: Review,
 }
 
 impl ApiClient {
@@ -160,18 +220,13 @@ impl ApiClient {
             prefix: config.tailnet.map(|name| tailnet_url("", &name)).unwrap_or_default(),
             timeout: config.timeout,
             tls,
+            review: Review::default(),
         })
     }
 
     /// Returns a client that waits longer for answers.
     pub(crate) fn waiting_longer(&self, extra: Duration) -> Self {
-        Self {
-            addresses: self.addresses.clone(),
-            api_key: self.api_key.clone(),
-            prefix: self.prefix.clone(),
-            timeout: self.timeout.saturating_add(extra),
-            tls: self.tls.clone(),
-        }
+        Self { timeout: self.timeout.saturating_add(extra), ..self.clone() }
     }
 
     /// Returns the addresses, for display.
@@ -221,11 +276,7 @@ impl ApiClient {
         body: &Q,
         if_match: Option<&str>,
     ) -> Result<R, ClientError> {
-        let request = ApiRequest {
-            body: serde_json::to_vec(body).map_err(ClientError::Encode)?.into(),
-            if_match,
-            ..ApiRequest::new(call)
-        };
+        let request = ApiRequest { if_match, ..ApiRequest::with_body(call, body)? };
         self.request(&request).await
     }
 
@@ -233,6 +284,15 @@ impl ApiClient {
         &self,
         request: &ApiRequest<'_>,
     ) -> Result<R, ClientError> {
+        let response = match request.is_write {
+            true => Box::pin(self.write(request)).await?,
+            false => self.deliver(request).await?,
+        };
+        response.decode()
+    }
+
+    /// Sends a request to the first address that can serve it.
+    async fn deliver(&self, request: &ApiRequest<'_>) -> Result<ApiResponse, ClientError> {
         let mut failures = Vec::new();
         let mut to_error: fn(String) -> ClientError = ClientError::Unreachable;
         for (number, address) in (1..).zip(&self.addresses) {
@@ -243,7 +303,7 @@ impl ApiClient {
                 continue;
             }
             match self.attempt(address, request).await {
-                Attempt::Answered(result) => return decode(address, &result?),
+                Attempt::Answered(result) => return result,
                 Attempt::Next(reason) => failures.push(format!("{address}: {reason}")),
                 Attempt::Unavailable(reason) => {
                     to_error = ClientError::Unavailable;
@@ -288,7 +348,7 @@ impl ApiClient {
             Attempt::Answered(Err(ClientError::Unknown { address, reason }))
         };
         match answer {
-            Ok(Ok((status, bytes))) => check_status(status, bytes),
+            Ok(Ok((status, bytes))) => check_status(address, status, bytes),
             Ok(Err(error)) => failed(error.to_string()),
             Err(_) => failed(format!("no answer within {:?} (cli.timeout)", self.timeout)),
         }
@@ -310,6 +370,9 @@ impl ApiClient {
         }
         if let Some(etag) = request.if_match {
             builder = builder.header(IF_MATCH, format!("\"{}\"", etag.trim_matches('"')));
+        }
+        if let Some(fingerprint) = request.if_effects {
+            builder = builder.header(IF_EFFECTS, fingerprint);
         }
         builder
             .body(Full::new(request.body.clone()))
@@ -349,15 +412,11 @@ fn decode<R: DeserializeOwned>(address: &Address, body: &[u8]) -> Result<R, Clie
     })
 }
 
-fn check_status(status: StatusCode, bytes: Bytes) -> Attempt {
-    if status.is_success() {
-        return Attempt::Answered(Ok(bytes));
-    }
-    let message = problem(status, &bytes);
+fn check_status(address: &Address, status: StatusCode, body: Bytes) -> Attempt {
     if status == StatusCode::SERVICE_UNAVAILABLE {
-        return Attempt::Unavailable(message);
+        return Attempt::Unavailable(problem(status, &body));
     }
-    Attempt::Answered(Err(ClientError::Refused(message)))
+    Attempt::Answered(Ok(ApiResponse { address: address.clone(), status, body }))
 }
 
 /// Body of an error response.
@@ -409,6 +468,7 @@ mod tests {
                 prefix: String::new(),
                 timeout: Duration::from_secs(5),
                 tls: tls::Connector::new(false),
+                review: Review::default(),
             };
             let start = tokio::time::Instant::now();
             assert!(client.connect(&client.addresses[0]).await.is_err());
@@ -430,6 +490,7 @@ mod tests {
             prefix: String::new(),
             timeout: Duration::from_secs(60),
             tls: tls::Connector::new(false),
+            review: Review::default(),
         };
         let router = axum::Router::new().fallback(async || "{}");
         let _server = tokio::spawn(axum::serve(working, router).into_future());

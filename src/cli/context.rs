@@ -2,12 +2,17 @@
 
 use std::io::Write;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use anyhow::Context as _;
+use hydrascale_api_types::Call;
 use hydrascale_config::{ClientConfig, Config, Environment, OutputForm, find_config_file};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::args::GlobalArgs;
-use crate::client::ApiClient;
+use crate::client::{ApiClient, Question, Review, WriteMode};
+use crate::effects;
 use crate::output::Output;
 use crate::progress::Progress;
 use crate::stored_login::StoredLogin;
@@ -23,6 +28,7 @@ pub struct Context<'a, 'b> {
     /// Default form of the command's output; `None` if it has only one.
     form: Option<OutputForm>,
     client: Option<ApiClient>,
+    review: Review,
 }
 
 impl<'a, 'b> Context<'a, 'b> {
@@ -33,7 +39,8 @@ impl<'a, 'b> Context<'a, 'b> {
         out: &'a mut Output<'b>,
         form: Option<OutputForm>,
     ) -> Self {
-        Self { environment, global, out, form, client: None }
+        let review = Review { mode: global.write_mode, question: None, describe: None };
+        Self { environment, global, out, form, client: None, review }
     }
 
     /// Loads the whole configuration, for commands that work on a replica's data directory.
@@ -95,7 +102,9 @@ impl<'a, 'b> Context<'a, 'b> {
             }
             self.client = Some(ApiClient::new(config)?);
         }
-        self.client.as_ref().context("the API client is missing")
+        let client = self.client.as_mut().context("the API client is missing")?;
+        client.review = self.review.clone();
+        Ok(client)
     }
 
     /// Returns the API client, the stream for a response that is not buffered, and the progress
@@ -135,8 +144,45 @@ impl<'a, 'b> Context<'a, 'b> {
         self.global.force
     }
 
+    /// Returns true if `--dry-run` was given.
+    pub fn is_dry_run(&self) -> bool {
+        self.review.mode == WriteMode::DryRun
+    }
+
+    /// Returns true if the command's write is previewed: in a dry run, or on a terminal.
+    pub fn shows_preview(&self) -> bool {
+        self.review.mode != WriteMode::Send
+    }
+
+    /// Starts the preview with a description of the response that the write would get.
+    pub fn describe_response<R: DeserializeOwned + 'static>(&mut self, describe: fn(&R) -> String) {
+        self.review.describe = Some(Arc::new(move |response: &serde_json::Value| {
+            serde_json::from_value::<R>(response.clone()).ok().as_ref().map(describe)
+        }));
+    }
+
+    /// Prints the effects of a write to the error stream, for a command with its own result or question.
+    pub(super) async fn hint_effects<Q: Serialize, R>(
+        &mut self,
+        call: &Call<Q, R>,
+        body: &Q,
+    ) -> anyhow::Result<()> {
+        let text = match self.api()?.dry_run(call, body).await {
+            Ok(dry_run) => effects::render(&dry_run),
+            Err(error) => effects::unknown(&error.to_string()),
+        };
+        self.out.hint(&format!("\n{text}"));
+        Ok(())
+    }
+
     /// Asks for confirmation, unless `--force` was given. Prints `declined` if the answer is no.
+    /// If the write is previewed, this returns true, and the client asks below the preview.
     pub fn confirm(&mut self, question: &str, declined: &str) -> anyhow::Result<bool> {
+        if self.shows_preview() {
+            self.review.question =
+                Some(Question { text: question.to_owned(), declined: declined.to_owned() });
+            return Ok(true);
+        }
         if self.is_forced() || self.out.confirm(question)? {
             return Ok(true);
         }

@@ -9,6 +9,7 @@ mod args;
 mod client;
 pub mod commands;
 mod context;
+mod effects;
 mod format;
 mod names;
 mod output;

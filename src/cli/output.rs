@@ -23,6 +23,7 @@ pub struct Output<'a> {
     input: &'a mut dyn BufRead,
     is_terminal: bool,
     show_progress: bool,
+    is_interactive: bool,
     format: Format,
     form: OutputForm,
 }
@@ -64,6 +65,7 @@ impl<'a> Output<'a> {
             input,
             is_terminal,
             show_progress: false,
+            is_interactive: false,
             format: Format::Human,
             form: OutputForm::RestApi,
         }
@@ -78,6 +80,7 @@ impl<'a> Output<'a> {
         let show_progress = stderr.is_terminal();
         let mut out = Output::new(&mut stdout, &mut stderr, &mut stdin, is_terminal);
         out.show_progress = show_progress;
+        out.is_interactive = is_terminal && show_progress && io::stdin().is_terminal();
         run(&mut out)
     }
 
@@ -99,6 +102,11 @@ impl<'a> Output<'a> {
     /// Returns true if results go to a terminal.
     pub const fn is_terminal(&self) -> bool {
         self.is_terminal
+    }
+
+    /// Returns true if the streams are those of the process, and all three are a terminal.
+    pub(super) const fn is_interactive(&self) -> bool {
+        self.is_interactive
     }
 
     /// Returns true if tables may be coloured.

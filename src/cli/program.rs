@@ -4,6 +4,7 @@
 mod argv;
 mod command;
 mod completion;
+mod dry_run;
 mod help;
 mod version;
 
@@ -73,11 +74,14 @@ pub fn run<C: Subcommand>(
     out.set_format(argv::output_format(&argv));
     let parsed = tree
         .try_get_matches_from_mut(&argv)
-        .and_then(|mut matches| Cli::from_arg_matches_mut(&mut matches));
+        .and_then(|matches| Cli::<C>::from_arg_matches(&matches).map(|cli| (cli, matches)));
     match parsed {
-        Ok(Cli { global, command }) => {
+        Ok((Cli { mut global, command }, matches)) => {
+            let can_ask = out.is_interactive() && !global.force && tree.get_name() != "headscale";
+            global.write_mode = dry_run::write_mode(&matches, can_ask);
             let invocation = Invocation { global, tree, environment, out };
-            finish(execute(command, invocation), out)
+            let result = execute(command, invocation);
+            finish(result.or_else(|error| dry_run::print_if_stopped(error, out)), out)
         }
         Err(error) => usage(&error, out),
     }

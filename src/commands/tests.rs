@@ -7,6 +7,7 @@
 
 mod backup;
 mod daily_jobs;
+mod dry_run;
 mod forms;
 mod headscale;
 mod help;

@@ -6,7 +6,7 @@ use hydrascale_api_types::nodes::{self as endpoints, PrunePreview, PruneRequest,
 use hydrascale_api_types::{IdText, NoBody, NodeJson, NodeView};
 use hydrascale_config::parse_prometheus_duration;
 use hydrascale_proto::state::v1::PruneNodes;
-use hydrascale_state::{PRUNE_AFTER_MIN, Part, PruneRule, tag_problem};
+use hydrascale_state::{PRUNE_AFTER_MIN, PRUNED_MAX, Part, PruneRule, tag_problem};
 use hydrascale_types::NodeId;
 
 use super::nodes::user_filter;
@@ -68,13 +68,17 @@ async fn prune(mut call: Call, _: Path<0>, body: PruneRequest) -> ApiResult<Prun
     if body.trust_last_seen {
         call.extend_target("by last seen");
     }
-    let op = PruneNodes {
-        node_ids: ids.clone(),
-        not_seen_ms: Some(u64::try_from(not_seen.as_millis()).unwrap_or(u64::MAX)),
-        trusts_last_seen: body.trust_last_seen,
-        replica_id: call.replica_id().0,
-    };
-    call.propose(op).await?;
+    // A dry run takes all batches at once, because their effects depend on each other.
+    let batch_len = if call.is_dry_run() { PRUNED_MAX } else { ids.len() };
+    for batch in ids.chunks(batch_len) {
+        let op = PruneNodes {
+            node_ids: batch.to_vec(),
+            not_seen_ms: Some(u64::try_from(not_seen.as_millis()).unwrap_or(u64::MAX)),
+            trusts_last_seen: body.trust_last_seen,
+            replica_id: call.replica_id().0,
+        };
+        call.propose(op).await?;
+    }
     let after = call.newest_state();
     let is_deleted = |id: NodeId| after.node(id).is_none() || after.awaits_deletion(id);
     ids.retain(|id| before.node(NodeId(*id)).is_some() && is_deleted(NodeId(*id)));

@@ -37,8 +37,8 @@ impl ApiClient {
                     failures.push(format!("{address}: {reason}"));
                 }
                 Err(Attempt::Answered(Err(error))) => return Err(error),
-                Err(Attempt::Answered(Ok(_))) => {
-                    return Err(ClientError::Refused("response is not a file".to_owned()));
+                Err(Attempt::Answered(Ok(refusal))) => {
+                    return Err(ClientError::Refused(refusal.problem()));
                 }
             }
         }
@@ -78,7 +78,7 @@ impl ApiClient {
         let body = Limited::new(answer.into_body(), RESPONSE_BYTES_MAX).collect();
         let body = tokio::time::timeout(self.timeout, body).await;
         let bytes = body.ok().and_then(Result::ok).map(|body| body.to_bytes()).unwrap_or_default();
-        Err(check_status(status, bytes))
+        Err(check_status(address, status, bytes))
     }
 }
 

@@ -4,6 +4,7 @@ pub mod sso;
 
 use anyhow::ensure;
 use clap::{Args, Subcommand};
+use hydrascale_api_types::NoBody;
 use hydrascale_api_types::tailnets::{
     CREATE_TAILNET, DELETE_TAILNET, GET_TAILNET, LIST_RESERVED_NAMES, LIST_TAILNETS, NewTailnet,
     RELEASE_TAILNET_NAME, TailnetChange, TailnetJson, UPDATE_TAILNET,
@@ -234,7 +235,12 @@ async fn delete(name: &str, now: bool, context: &mut Context<'_, '_>) -> anyhow:
         true => "It cannot be brought back".to_owned(),
         false => format!("`tailnets restore {name}` brings it back within seven days"),
     };
-    if !context.is_forced() {
+    let call = DELETE_TAILNET.call([&tailnet.id]).optional_query("now", now.then_some(true));
+    let mut api = context.api()?.clone();
+    if !context.is_forced() && !context.is_dry_run() {
+        if context.shows_preview() {
+            context.hint_effects(&call, &NoBody).await?;
+        }
         let question = format!(
             "This revokes the access of all nodes of {name} ({nodes}). {effect}. Type its name to \
              delete it:"
@@ -243,9 +249,9 @@ async fn delete(name: &str, now: bool, context: &mut Context<'_, '_>) -> anyhow:
             context.out.ask(&question)? == *name,
             "nothing was deleted: the answer is not {name}"
         );
+        api = api.without_review();
     }
-    let call = DELETE_TAILNET.call([&tailnet.id]).optional_query("now", now.then_some(true));
-    let answer = context.api()?.call(call).await?;
+    let answer = api.call(call).await?;
     context.out.result(&format!("Tailnet {name} deleted. {effect}"), &answer)
 }
 
@@ -267,7 +273,10 @@ async fn release(name: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()
         "The next tailnet named {name} gets the URL and the token issuer of the deleted one. \
          Release the name?"
     );
-    ensure!(context.is_forced() || context.out.confirm(&question)?, "the name stays reserved");
+    ensure!(
+        context.is_forced() || context.is_dry_run() || context.out.confirm(&question)?,
+        "the name stays reserved"
+    );
     let answer = context.api()?.call(RELEASE_TAILNET_NAME.call([&name])).await?;
     context.out.result(&format!("Name {name} released"), &answer)
 }

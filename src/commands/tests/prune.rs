@@ -26,8 +26,9 @@ fn nodes_are_listed_and_then_deleted_in_batches_only_after_a_yes() {
     };
     let (out, err) = prune("--force", "");
     assert!(out == "Deleted 0 nodes\n" && err.contains("left out 102 nodes"), "{out}{err}");
-    let (out, _) = prune("--trust-last-seen --dry-run --force", "");
+    let (out, err) = prune("--trust-last-seen --dry-run --force", "");
     assert_eq!(out.lines().count(), 103);
+    assert!(err.contains("Nodes:"), "{err}");
     let (out, err) = prune("--trust-last-seen", "n\n");
     assert_eq!(out, "No nodes deleted\n");
     assert!(err.contains("old102") && err.contains("Delete 102 nodes?"), "{err}");

@@ -29,9 +29,16 @@ pub struct PruneArgs {
     /// Also count outages, leaps of the clock, and the time before an import or a restore
     #[arg(long)]
     trust_last_seen: bool,
-    /// Only list the nodes
-    #[arg(long)]
-    dry_run: bool,
+}
+
+impl PruneArgs {
+    fn request(&self, nodes: &[NodeJson]) -> PruneRequest {
+        PruneRequest {
+            node_ids: nodes.iter().map(|node| node.id.into()).collect(),
+            not_seen: time::duration(self.not_seen),
+            trust_last_seen: self.trust_last_seen,
+        }
+    }
 }
 
 pub(super) async fn run(args: PruneArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
@@ -53,8 +60,12 @@ pub(super) async fn run(args: PruneArgs, context: &mut Context<'_, '_>) -> anyho
     }
     let nodes = &preview.nodes;
     let table = narrow_table(&preview.nodes);
-    if args.dry_run {
-        return context.out.list(&table, nodes);
+    if context.is_dry_run() {
+        context.out.list(&table, nodes)?;
+        if !nodes.is_empty() {
+            context.hint_effects(&PRUNE_NODES.call([]), &args.request(nodes)).await?;
+        }
+        return Ok(());
     }
     if !nodes.is_empty() {
         let text = table.render(context.out.has_color());
@@ -78,13 +89,12 @@ async fn delete(
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<PruneResponse> {
     let mut deleted = Vec::new();
+    if nodes.is_empty() {
+        return Ok(PruneResponse { deleted });
+    }
+    let api = context.api()?.review_whole(&PRUNE_NODES.call([]), &args.request(nodes)).await?;
     for batch in nodes.chunks(PRUNED_MAX) {
-        let body = PruneRequest {
-            node_ids: batch.iter().map(|node| node.id.into()).collect(),
-            not_seen: time::duration(args.not_seen),
-            trust_last_seen: args.trust_last_seen,
-        };
-        let answer = context.api()?.send(PRUNE_NODES.call([]), &body).await;
+        let answer = api.send(PRUNE_NODES.call([]), &args.request(batch)).await;
         let progress = || format!("stopped after {} of {} nodes", deleted.len(), nodes.len());
         let answer = answer.with_context(progress)?;
         deleted.extend(answer.deleted);

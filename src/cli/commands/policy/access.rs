@@ -10,6 +10,7 @@ use hydrascale_state::POLICY_BYTES_MAX;
 use super::check_time;
 use crate::client::ApiClient;
 use crate::context::Context;
+use crate::effects;
 use crate::table::Table;
 
 /// Maximum number of hosts that a cell names: a selector can have thousands.
@@ -34,20 +35,14 @@ pub(super) async fn preview(policy: String, context: &mut Context<'_, '_>) -> an
     let body = PolicyRequest { policy, ..PolicyRequest::default() };
     let api = evaluating_client(context)?;
     let preview = api.send(PREVIEW_POLICY.call([]), &body).await?;
-    context.warn(&preview.warnings);
-    if !(preview.gained.complete && preview.lost.complete) {
-        context.out.note(INCOMPLETE);
-    }
-    let names = names(&api).await;
-    let color = context.out.has_color();
-    let section = |title: &str, list: &AccessList| match (list.entries.is_empty(), list.complete) {
-        (true, true) => format!("{title}: none"),
-        (true, false) => format!("{title}: unknown"),
-        (false, _) => format!("{title}:\n{}", table(list, &names).render(color)),
+    let text = match &preview.dry_run {
+        Some(dry_run) => effects::render(dry_run),
+        None => {
+            effects::unknown("the replica has version 0.1.0; -o json lists the changes of access")
+        }
     };
-    let gained = section("Gained access", &preview.gained);
-    let lost = section("Lost access", &preview.lost);
-    context.out.result(&format!("{gained}\n\n{lost}"), &preview)
+    context.warn(&preview.warnings);
+    context.out.result(&text, &preview)
 }
 
 /// Returns a client that waits for the evaluation of the current policy, whose size is unknown.

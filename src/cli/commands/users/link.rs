@@ -29,9 +29,6 @@ pub struct LinkArgs {
     /// Cancel links that wait for a login
     #[arg(long, conflicts_with_all = ["provider", "subject"])]
     cancel: bool,
-    /// Show only the preview
-    #[arg(long)]
-    dry_run: bool,
 }
 
 pub(super) async fn run(args: LinkArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
@@ -48,9 +45,12 @@ pub(super) async fn run(args: LinkArgs, context: &mut Context<'_, '_>) -> anyhow
         cancel: args.cancel,
         preview: true,
     };
-    let links = context.api()?.send(LINK_USERS.call([]), &body).await?.links;
-    if args.dry_run {
-        return context.out.list(&table(&links), &links);
+    // With `preview`, the request is a read.
+    let links = context.api()?.without_review().send(LINK_USERS.call([]), &body).await?.links;
+    body.preview = false;
+    if context.is_dry_run() {
+        context.out.list(&table(&links), &links)?;
+        return context.hint_effects(&LINK_USERS.call([]), &body).await;
     }
     context.out.note(table(&links).render(false).trim_end());
     let count = |links: &[LinkJson]| links.iter().filter(|link| !link.skipped).count();
@@ -60,7 +60,6 @@ pub(super) async fn run(args: LinkArgs, context: &mut Context<'_, '_>) -> anyhow
     if !context.confirm(&format!("Change {} users?", count(&links)), "No user changed")? {
         return Ok(());
     }
-    body.preview = false;
     let links = context.api()?.send(LINK_USERS.call([]), &body).await?.links;
     let changed = count(&links);
     let skipped = links.len() - count(&links);

@@ -1,0 +1,209 @@
+//! Review of changes. Every write passes through here, so no command implements `--dry-run` or the
+//! question before a risky change.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hydrascale_api_types::Call;
+use hydrascale_api_types::dry_run::DryRun;
+use hyper::StatusCode;
+use serde::{Deserialize, Serialize};
+
+use super::{ApiClient, ApiRequest, ApiResponse, ClientError};
+use crate::{Output, effects};
+
+/// Time that `--dry-run` gets in addition to `cli.timeout`: a replica's own limit for a request.
+const DRY_RUN_TIME: Duration = Duration::from_secs(30);
+
+/// What the client does with a write.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum WriteMode {
+    /// Sends it.
+    #[default]
+    Send,
+    /// Previews it, and asks on the terminal if it is risky or if the command has a question.
+    Ask,
+    /// Previews it, and stops the command.
+    DryRun,
+}
+
+/// Question before a change.
+#[derive(Clone)]
+pub(crate) struct Question {
+    pub(crate) text: String,
+    /// Result of the command if the answer is no.
+    pub(crate) declined: String,
+}
+
+type Describe = dyn Fn(&serde_json::Value) -> Option<String> + Send + Sync;
+
+/// How the running command wants its write to be reviewed.
+#[derive(Clone, Default)]
+pub(crate) struct Review {
+    pub(crate) mode: WriteMode,
+    /// Question that is asked even if the change is not risky.
+    pub(crate) question: Option<Question>,
+    /// Describes the response that the write would get.
+    pub(crate) describe: Option<Arc<Describe>>,
+}
+
+/// What is known about a change before it is sent.
+enum Forecast {
+    Known(Box<DryRun>),
+    /// The replica cannot compute the effects now, for this reason.
+    Unknown(String),
+    /// The replica has no dry runs, or refuses the change. The real request reports a refusal.
+    Refused,
+}
+
+/// Body of the refusal of a change whose effects differ from the confirmed ones.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct EffectsChanged {
+    dry_run: Box<DryRun>,
+}
+
+impl ApiClient {
+    /// Returns what a write would do, without changing anything.
+    pub async fn dry_run<Q: Serialize, R>(
+        &self,
+        call: &Call<Q, R>,
+        body: &Q,
+    ) -> Result<DryRun, ClientError> {
+        self.require_dry_run(&ApiRequest::with_body(call, body)?).await
+    }
+
+    /// Returns a client that sends writes at once.
+    pub(crate) fn without_review(&self) -> Self {
+        Self { review: Review::default(), ..self.clone() }
+    }
+
+    /// Reviews as a whole a change that needs several requests, and returns the client for these.
+    pub(crate) async fn review_whole<Q: Serialize, R>(
+        &self,
+        call: &Call<Q, R>,
+        body: &Q,
+    ) -> Result<Self, ClientError> {
+        if self.review.mode != WriteMode::Ask {
+            return Ok(self.clone());
+        }
+        let request = ApiRequest::with_body(call, body)?;
+        let mut confirmed = self.review.ask_if_needed(self.forecast(&request).await?)?;
+        while let Some(fingerprint) = confirmed.take()
+            && let Forecast::Known(current) = self.forecast(&request).await?
+            && current.fingerprint != fingerprint
+        {
+            confirmed = self.review.ask_again(*current)?;
+        }
+        Ok(self.without_review())
+    }
+
+    /// Handles a write as the mode says.
+    pub(super) async fn write(&self, request: &ApiRequest<'_>) -> Result<ApiResponse, ClientError> {
+        match self.review.mode {
+            WriteMode::Send => self.deliver(request).await,
+            WriteMode::Ask => self.ask_and_deliver(request).await,
+            WriteMode::DryRun => {
+                let dry_run = Box::new(self.require_dry_run(request).await?);
+                Err(ClientError::Previewed { text: self.review.render(&dry_run), dry_run })
+            }
+        }
+    }
+
+    async fn ask_and_deliver(&self, request: &ApiRequest<'_>) -> Result<ApiResponse, ClientError> {
+        let mut confirmed = self.review.ask_if_needed(self.forecast(request).await?)?;
+        while let Some(fingerprint) = confirmed {
+            let conditional = ApiRequest { if_effects: Some(&fingerprint), ..request.clone() };
+            let response = self.deliver(&conditional).await?;
+            confirmed = match (response.status, serde_json::from_slice(&response.body)) {
+                (StatusCode::PRECONDITION_FAILED, Ok(EffectsChanged { dry_run })) => {
+                    self.review.ask_again(*dry_run)?
+                }
+                (StatusCode::TOO_MANY_REQUESTS, _) => {
+                    self.review.ask_if_needed(Forecast::Unknown(response.problem()))?
+                }
+                _ => return Ok(response),
+            };
+        }
+        self.deliver(request).await
+    }
+
+    /// A preview that fails must not prevent the change, which may be an urgent revocation.
+    async fn forecast(&self, request: &ApiRequest<'_>) -> Result<Forecast, ClientError> {
+        let response = match self.deliver_dry_run(request).await {
+            Err(ClientError::Unavailable(reason)) => return Ok(Forecast::Unknown(reason)),
+            result => result?,
+        };
+        if response.status.is_client_error() && response.status != StatusCode::TOO_MANY_REQUESTS {
+            return Ok(Forecast::Refused);
+        }
+        Ok(response
+            .decode()
+            .map_or_else(|error| Forecast::Unknown(error.to_string()), Forecast::Known))
+    }
+
+    async fn require_dry_run(&self, request: &ApiRequest<'_>) -> Result<DryRun, ClientError> {
+        let response = self.waiting_longer(DRY_RUN_TIME).deliver_dry_run(request).await?;
+        if response.status == StatusCode::NOT_FOUND
+            && response.problem().contains("no such API route")
+        {
+            return Err(ClientError::NoDryRun(response.address.to_string()));
+        }
+        response.decode()
+    }
+
+    async fn deliver_dry_run(&self, request: &ApiRequest<'_>) -> Result<ApiResponse, ClientError> {
+        let dry_run = ApiRequest { uri: &request.dry_run_uri, ..request.clone() };
+        match Box::pin(self.deliver(&dry_run)).await {
+            Err(ClientError::Unknown { address, reason }) => {
+                Err(ClientError::Unavailable(format!("{address}: {reason}")))
+            }
+            result => result,
+        }
+    }
+}
+
+impl Review {
+    /// Returns the fingerprint of the effects that the user has confirmed, if any were shown.
+    fn ask_if_needed(&self, forecast: Forecast) -> Result<Option<String>, ClientError> {
+        match forecast {
+            Forecast::Known(dry_run) if self.question.is_some() || dry_run.effects.is_risky() => {
+                self.ask(&format!("{}\n\n", self.render(&dry_run)))?;
+                return Ok(Some(dry_run.fingerprint));
+            }
+            Forecast::Unknown(reason) => self.ask(&format!("{}\n", effects::unknown(&reason)))?,
+            Forecast::Refused if self.question.is_some() => self.ask("")?,
+            Forecast::Known(_) | Forecast::Refused => {}
+        }
+        Ok(None)
+    }
+
+    fn ask_again(&self, dry_run: DryRun) -> Result<Option<String>, ClientError> {
+        let text = self.render(&dry_run);
+        self.ask(&format!(
+            "\nNothing was applied, because the effects have changed:\n\n{text}\n\n"
+        ))?;
+        Ok(Some(dry_run.fingerprint))
+    }
+
+    /// Asks on the terminal of the process. Only a yes is not an error.
+    fn ask(&self, preview: &str) -> Result<(), ClientError> {
+        let (text, declined) = match &self.question {
+            Some(question) => (question.text.as_str(), question.declined.as_str()),
+            None => ("Apply this change?", "Nothing was changed"),
+        };
+        match Output::with_standard_streams(|out| out.confirm(&format!("{preview}{text}"))) {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(ClientError::Declined(declined.to_owned())),
+            Err(error) => Err(ClientError::Unanswered(error.into())),
+        }
+    }
+
+    fn render(&self, dry_run: &DryRun) -> String {
+        let text = effects::render(dry_run);
+        match self.describe.as_ref().and_then(|describe| describe(dry_run.response.as_ref()?)) {
+            Some(response) => format!("{}\n\n{text}", response.trim_end()),
+            None => text,
+        }
+    }
+}

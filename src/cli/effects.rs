@@ -1,0 +1,51 @@
+//! Text of a preview.
+
+use hydrascale_api_types::audit::FieldChange;
+use hydrascale_api_types::dry_run::DryRun;
+
+/// Number of changed fields that are shown. The other sections summarise a larger change.
+const FIELDS_MAX: usize = 8;
+
+/// Describes what a write would do. The risks are last, next to the question that follows.
+pub(crate) fn render(dry_run: &DryRun) -> String {
+    let DryRun { effects, changes, .. } = dry_run;
+    let mut lines = Vec::new();
+    if !changes.is_empty() {
+        lines.push("Changes:".to_owned());
+        lines.extend(changes.iter().take(FIELDS_MAX).map(field));
+        if dry_run.more_changes || changes.len() > FIELDS_MAX {
+            lines.push("  and more".to_owned());
+        }
+    }
+    for (title, list) in effects.sections() {
+        lines.push(format!("{title}:"));
+        lines.extend(list.items.iter().map(|text| format!("  {text}")));
+        if list.total > list.items.len() {
+            lines.push(format!("  and {} more", list.total - list.items.len()));
+        }
+    }
+    if effects.incomplete {
+        lines.push(
+            "The change is too large to compare completely. It can have further effects."
+                .to_owned(),
+        );
+    } else if effects.filtered {
+        lines.push("Effects that you may not read are left out.".to_owned());
+    } else if effects.is_empty() {
+        lines.push("No effect on access, routes or names.".to_owned());
+    }
+    lines.extend(dry_run.notes.iter().map(|note| format!("Note: {note}")));
+    lines.extend(effects.risks.iter().map(|risk| format!("Risk: {}", risk.text)));
+    lines.join("\n")
+}
+
+/// Returns the line that replaces a preview that has failed.
+pub(crate) fn unknown(reason: &str) -> String {
+    format!("warning: the effects of this change are unknown: {reason}")
+}
+
+fn field(FieldChange { object, field, before, after }: &FieldChange) -> String {
+    let [old, new] =
+        [before, after].map(|value| if value.is_empty() { "none" } else { value.as_str() });
+    format!("  {object}, {field}: {old} -> {new}")
+}

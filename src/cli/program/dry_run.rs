@@ -1,0 +1,106 @@
+//! The flag `--dry-run`, which every command that changes a tailnet gets. The API client implements
+//! it. Other commands refuse it as an unknown argument, unless they declare their own.
+
+use clap::{Arg, ArgAction, ArgMatches, Command};
+use hydrascale_config::OutputForm;
+
+use crate::client::WriteMode;
+use crate::{ClientError, Output, Value};
+
+const FLAG: &str = "dry-run";
+
+/// Commands that manage a tailnet through the API, and write nothing on this host.
+const TAILNET_COMMANDS: &[&str] = &[
+    "access",
+    "apikeys",
+    "auth",
+    "credentials",
+    "debug",
+    "dns",
+    "federated-identities",
+    "machines",
+    "namespaces",
+    "nodes",
+    "oauth-clients",
+    "oidc",
+    "policy",
+    "preauthkeys",
+    "reservations",
+    "routes",
+    "services",
+    "settings",
+    "tailnets",
+    "undo",
+    "users",
+    "webhooks",
+];
+
+/// Their subcommands that leave the tailnet as it is.
+const READS: &[&str] = &[
+    "access",
+    "check",
+    "deleted",
+    "diff",
+    "explain",
+    "export",
+    "get",
+    "history",
+    "hosts",
+    "list",
+    "list-routes",
+    "log-level",
+    "ping",
+    "prefs",
+    "preview",
+    "report",
+    "reserved",
+    "settings",
+    "show",
+    "sockstats",
+    "status",
+    "test",
+];
+
+/// Adds the flag to the commands that change a tailnet.
+pub(super) fn add_flag(root: Command) -> Command {
+    root.mut_subcommands(|command| match TAILNET_COMMANDS.contains(&command.get_name()) {
+        true => add_to_writes(command),
+        false => command,
+    })
+}
+
+fn add_to_writes(command: Command) -> Command {
+    if command.has_subcommands() {
+        return command.mut_subcommands(add_to_writes);
+    }
+    if READS.contains(&command.get_name()) {
+        return command;
+    }
+    let help = "Show the effects of the command, and change nothing";
+    command.arg(Arg::new(FLAG).long(FLAG).action(ArgAction::SetTrue).help(help))
+}
+
+/// Returns what the client does with the write of the parsed command.
+pub(super) fn write_mode(matches: &ArgMatches, can_ask: bool) -> WriteMode {
+    if let Some((_, subcommand)) = matches.subcommand() {
+        return write_mode(subcommand, can_ask);
+    }
+    match matches.try_get_one::<bool>(FLAG) {
+        Ok(Some(true)) => WriteMode::DryRun,
+        Ok(Some(false)) if can_ask => WriteMode::Ask,
+        Ok(_) | Err(_) => WriteMode::Send,
+    }
+}
+
+/// Prints the result of a command that the client has stopped before its write, and returns any
+/// other error.
+pub(super) fn print_if_stopped(error: anyhow::Error, out: &mut Output<'_>) -> anyhow::Result<()> {
+    if let Some(ClientError::Previewed { text, dry_run }) = error.downcast_ref() {
+        out.set_form(OutputForm::RestApi);
+        return out.result(&format!("{text}\n\nDry run: nothing was changed."), dry_run);
+    }
+    if let Some(ClientError::Declined(result)) = error.downcast_ref() {
+        return out.result(result, &Value::object(&[("Result", result.as_str())]));
+    }
+    Err(error)
+}

@@ -1,0 +1,78 @@
+//! Runs a command on a pseudo-terminal. util-linux's `script` provides the terminal, and starts this
+//! test program on it.
+
+use std::env;
+use std::ffi::OsString;
+use std::io::{Read as _, Write as _};
+use std::process::{Child, Command, Stdio};
+
+use hydrascale_cli::Output;
+
+use crate::tests::forms::Replica;
+use crate::tests::{environment, hooks};
+
+const LINE: &str = "TERMINAL_COMMAND";
+const SOCKET: &str = "HEADSCALE_UNIX_SOCKET";
+const PROMPT: &str = "[y/n] ";
+
+/// Entry point of the process on the terminal.
+#[test]
+fn child() {
+    let (Ok(line), Ok(socket)) = (env::var(LINE), env::var(SOCKET)) else {
+        return;
+    };
+    let argv = Vec::from_iter(line.split(' ').map(OsString::from));
+    let variables = environment(&[(SOCKET, socket.as_str()), ("HEADSCALE_CLI_TIMEOUT", "60s")]);
+    assert_eq!(
+        Output::with_standard_streams(|out| crate::run(&argv, &variables, &hooks(), out)),
+        0
+    );
+}
+
+pub(super) struct Terminal(Child);
+
+impl Terminal {
+    pub(super) fn run(replica: &Replica, line: &str) -> Self {
+        let child = r#"exec "$PROGRAM" dry_run::terminal::child"#;
+        let spawned = Command::new("script")
+            .args(["--quiet", "--return", "--command", child, "/dev/null"])
+            .env("SHELL", "/bin/sh")
+            .env("PROGRAM", env::current_exe().unwrap())
+            .env(LINE, line)
+            .env(SOCKET, replica.environment.variable(SOCKET).unwrap())
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn();
+        Self(spawned.expect("`script` of util-linux is installed"))
+    }
+
+    pub(super) fn expect_question(&mut self, texts: &[&str]) {
+        let screen = self.read();
+        assert!(
+            screen.ends_with(PROMPT) && texts.iter().all(|text| screen.contains(text)),
+            "{screen}"
+        );
+    }
+
+    pub(super) fn answer(&mut self, answer: &str) {
+        writeln!(self.0.stdin.as_mut().unwrap(), "{answer}").unwrap();
+    }
+
+    /// Checks that the command succeeds without another question.
+    pub(super) fn expect_result(mut self, text: &str) {
+        let screen = self.read();
+        assert!(!screen.ends_with(PROMPT) && screen.contains(text), "{screen}");
+        assert!(self.0.wait().unwrap().success(), "{screen}");
+    }
+
+    /// Reads until the command asks or exits.
+    fn read(&mut self) -> String {
+        let output = self.0.stdout.as_mut().unwrap();
+        let mut screen = Vec::new();
+        let mut byte = [0];
+        while !screen.ends_with(PROMPT.as_bytes()) && output.read_exact(&mut byte).is_ok() {
+            screen.extend(byte);
+        }
+        String::from_utf8(screen).unwrap()
+    }
+}
