@@ -16,11 +16,12 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use hydrascale_kit::cluster::{Cluster, Options};
+use hydrascale_kit::http::Endpoint;
 use hydrascale_kit::program::Program;
 use hydrascale_kit::tailnet::{Paths, Tailnet};
 use hydrascale_kit::traffic::requests::RequestLoop;
-use hydrascale_kit::{Context, Group, Scenario, homes, wait, web};
-use hydrascale_raft::FEATURE_LEVELS;
+use hydrascale_kit::{Context, Group, Scenario, homes, http, wait, web};
+use hydrascale_raft::{FEATURE_LEVELS, LEVEL_0_2};
 use serde_json::json;
 
 use self::peer::Peer;
@@ -114,6 +115,7 @@ impl<'a> Upgrade<'a> {
     async fn lead_with_both_versions(&mut self) -> Result<()> {
         self.restart(A, Version::New).await?;
         self.check_no_config_warning().await?;
+        self.check_dry_run().await?;
         self.check_new_command_refused("upgrade replicas b, c first").await?;
         for (leader, witness) in [(B, A), (A, B)] {
             let round = Round::run(self.context, self.cluster, leader).await?;
@@ -186,6 +188,21 @@ impl<'a> Upgrade<'a> {
             let result = self.cluster.replica(A)?.command(words).await;
             let error = result.err().context("the old level accepted the new command")?;
             ensure!(error.to_string().contains(remedy), "expected {remedy:?} in: {error}");
+        }
+        Ok(())
+    }
+
+    /// Checks that neither version executes a dry run, and that 0.1.0 rejects it.
+    async fn check_dry_run(&self) -> Result<()> {
+        let old_status = if self.old_level < u64::from(LEVEL_0_2) { 404 } else { 200 };
+        for (index, status) in [(A, 200), (B, old_status)] {
+            let replica = self.cluster.replica(index)?;
+            let socket = Endpoint::Local(replica.socket());
+            let body = r#"{"name": "previewed"}"#;
+            let answer = http::post(&socket, "/api/v1/dry-run/user", body, SETTLE_LIMIT).await?;
+            ensure!(answer.status == status, "replica {}: {answer:?}", replica.name());
+            let users = replica.command(&["users", "list"]).await?;
+            ensure!(!users.to_string().contains("previewed"), "the dry run has created a user");
         }
         Ok(())
     }
