@@ -1,19 +1,35 @@
 //! Access on request: membership in a group of the policy for a limited time.
 
+use hydrascale_policy::explain::AccessReport;
 use hydrascale_state::rights::Area::Policy;
 use hydrascale_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::Method::{Delete, Get, Post, Put};
-use crate::Permission::{ReadOwn, Write, WriteOwn};
+use crate::Permission::{Read, ReadOwn, Write, WriteOwn};
 use crate::parameter::Kind::{Id, Text};
-use crate::parameter::{Parameter, path};
+use crate::parameter::{Parameter, path, query};
 use crate::schema::Time;
 use crate::{Empty, Endpoint, IdText, NoBody};
 
 const GROUP: Parameter = path("name", Text, "Such as group:prod.");
 const REQUEST_ID: Parameter = path("requestId", Id, "");
+
+pub const GET_ACCESS_REPORT: Endpoint<NoBody, ReportResponse> =
+    Endpoint::v1(Get, "/access/report", Read(Policy), "access.report")
+        .openapi("getAccessReport", "List the people and tagged nodes that have access")
+        .parameters(&[
+            query(
+                "destination",
+                Text,
+                "Node, tag, address, subnet, host, service or internet; may end in :PORT.",
+            ),
+            query("user", Text, "Only the access of the user with this name, email address or ID."),
+            query("group", Text, "Only the access that this group gives."),
+            query("proto", Text, "IP protocol."),
+        ])
+        .expensive();
 
 pub const LIST_REQUESTABLE_GROUPS: Endpoint<NoBody, RequestableGroups> =
     Endpoint::v1(Get, "/access/group", ReadOwn(Some(Policy)), "access_group.list")
@@ -74,6 +90,10 @@ pub const GRANT_ACCESS: Endpoint<NewGrant, AccessRequestJson> =
         .sentence("gave", "give access to %")
         .openapi("grantAccess", "Add another user to a requestable group for a time")
         .validated_field("body");
+
+/// The people and tagged nodes that have access.
+#[derive(Serialize, Deserialize)]
+pub struct ReportResponse(pub AccessReport);
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct RequestableGroups {

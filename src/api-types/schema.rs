@@ -10,7 +10,7 @@ use utoipa::{PartialSchema, ToSchema};
 
 pub(crate) use self::effects::Effects;
 use crate::v2::devices::{DeviceJson, DevicesResponse};
-use crate::{cluster, policy};
+use crate::{access, cluster, policy};
 
 /// Gives a response the schema of a type in this file.
 macro_rules! described_by {
@@ -29,6 +29,7 @@ macro_rules! described_by {
     };
 }
 
+described_by!(access::ReportResponse, AccessReport);
 described_by!(cluster::ClusterReport, ClusterStatus);
 described_by!(cluster::JoinTokens, JoinTokens);
 described_by!(policy::ExplainResponse, Explanation);
@@ -348,6 +349,43 @@ struct Hosts {
     nodes: Vec<String>,
     /// Addresses behind routers, and `autogroup:internet`.
     networks: Vec<String>,
+}
+
+#[derive(ToSchema)]
+struct AccessReport {
+    at: Time,
+    rows: Vec<AccessReportRow>,
+    warnings: Vec<String>,
+}
+
+/// Access of one holder through one source and one destination of a rule.
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
+struct AccessReportRow {
+    /// `user`, `node`, `subnet` or `group`.
+    kind: String,
+    /// ID of the user or node.
+    id: String,
+    name: String,
+    /// Nodes to which the rule applies; empty for a user without an active node.
+    devices: Vec<String>,
+    /// `permanent`, `temporary` or `requestable`.
+    access: String,
+    /// Such as `grants[0]`.
+    rule: String,
+    line: u32,
+    source: String,
+    destination: String,
+    /// Nodes, services and addresses that are reached.
+    hosts: Vec<String>,
+    ports: Vec<String>,
+    ssh_users: Vec<String>,
+    /// Conditions, such as postures.
+    notes: Vec<String>,
+    /// Approver of temporary access, or the declared approvers of requestable access.
+    approvers: Vec<String>,
+    /// End of temporary access.
+    until: Option<Time>,
 }
 
 #[derive(ToSchema)]

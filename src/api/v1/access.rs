@@ -2,6 +2,7 @@
 //! approvers that match its users.
 
 mod groups;
+mod report;
 #[cfg(test)]
 mod tests;
 
@@ -34,6 +35,7 @@ const CONNECTIONS_CAN_LAST: &str = "TCP connections that are open at the end of 
 
 pub(crate) fn routes() -> Routes {
     Routes::default()
+        .serve(endpoints::GET_ACCESS_REPORT, report::get)
         .merge(groups::routes())
         .serve(endpoints::LIST_ACCESS_REQUESTS, list)
         .serve(endpoints::REQUEST_ACCESS, request)

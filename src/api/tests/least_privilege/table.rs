@@ -14,7 +14,7 @@ const HEAD: &str = "# Scopes and routes
 
 For each route, the API keys that it accepts; it refuses all others with 403 (`POST /api/v1/session` with 400). `unscoped`
 is a key without scopes, and `limited` one with `devices:core`, `auth_keys` and a user or tag
-([LOGINS.md](LOGINS.md#roles-and-scopes)). `a + b` is a key with both scopes. The routes of `/access` also accept the
+([LOGINS.md](LOGINS.md#roles-and-scopes)). `a + b` is a key with both scopes. Most routes of `/access` also accept the
 sign-in of a requester or approver ([ACCESS.md](ACCESS.md)).
 
 The content of a request can require more. A key cannot give a role or a scope beyond its own rights, changing a credential
@@ -112,6 +112,9 @@ fn declared_keys(route: &Route) -> String {
     let stricter = match route.action {
         _ if matches!(route.permission, ReadOwn(None) | WriteOwn(None)) => Some(SIGN_IN),
         "session.create" => Some(LINK),
+        "access.report" => Some(
+            "policy_file:read + users:read + devices:core:read + services:read, all:read, all, unscoped",
+        ),
         "dns.get_node" => Some("dns:read + devices:core:read, all:read, all, unscoped"),
         "user.offboard" => Some("users + devices:core + auth_keys, all, unscoped"),
         "user.link" => Some("all, unscoped"),

@@ -45,6 +45,20 @@ async fn the_approver_is_told_if_another_rule_keeps_the_nodes_peers() {
 }
 
 #[tokio::test]
+async fn a_report_names_the_approver_and_the_possible_requesters() {
+    let (tailnet, [ann, bob, _]) = with_group().await;
+    ask(&tailnet, &ann, "group:prod").await;
+    assert_eq!(status(&tailnet, &bob, "POST /access/request/1/approve").await, 200);
+    let report = tailnet.ok("GET", "/access/report?destination=tag:db", json!({})).await;
+    let rows = report["rows"].as_array().unwrap().iter();
+    assert_eq!(
+        Vec::from_iter(rows.map(|row| json!([row["name"], row["access"], row["approvers"]]))),
+        [json!(["ann", "temporary", ["bob"]]), json!(["bob", "requestable", ["group:leads"]])]
+    );
+    assert_eq!(status(&tailnet, &ann, "GET /access/report?user=ann").await, 403);
+}
+
+#[tokio::test]
 async fn nobody_approves_their_own_request() {
     let (tailnet, [_, bob, _]) = with_group().await;
     tailnet.ok("POST", "/user/2/role/admin", json!({})).await;
