@@ -9,6 +9,7 @@ mod args;
 mod client;
 pub mod commands;
 mod context;
+mod csv;
 mod effects;
 mod format;
 mod names;

@@ -1,5 +1,6 @@
 //! The `backup` commands, which write the tailnet to a file and create a cluster from one.
 
+pub(crate) mod access_report;
 mod list;
 pub(crate) mod revocations;
 mod source;

@@ -28,7 +28,8 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use hydrascale_cli::Output;
-use hydrascale_cli::program::{self, Invocation, block_on};
+use hydrascale_cli::commands::access::AccessCommand;
+use hydrascale_cli::program::{self, CommonCommand, Invocation, block_on};
 use hydrascale_config::{Config, DirContent, Environment};
 use hydrascale_demo::DemoArgs;
 use hydrascale_doctor::Found;
@@ -99,6 +100,11 @@ fn execute(command: Command, call: Invocation<'_, '_>, hooks: &Hooks) -> anyhow:
         anyhow::Ok(config)
     };
     match command {
+        Command::Common(CommonCommand::Access(AccessCommand::Report(args)))
+            if args.backup.is_some() =>
+        {
+            block_on(backup::access_report::run(args, &mut call.context()))
+        }
         Command::Common(command) => command.run(call),
         Command::Serve(args) => (hooks.serve)(load(args)?),
         Command::Demo(args) => (hooks.demo)(args, environment),

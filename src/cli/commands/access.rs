@@ -1,6 +1,7 @@
 //! The `access` commands.
 
 mod groups;
+mod report;
 
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use hydrascale_api_types::access::{
 use hydrascale_config::parse_prometheus_duration;
 
 pub use self::groups::{GroupsCommand, SetArgs};
+pub use self::report::ReportArgs;
 use super::users;
 use crate::client::ApiClient;
 use crate::context::Context;
@@ -60,6 +62,8 @@ pub enum AccessCommand {
         #[command(flatten)]
         terms: Terms,
     },
+    /// List the people and tagged nodes that can reach a destination
+    Report(ReportArgs),
     /// Manage the groups for which users can ask
     #[command(subcommand, visible_alias = "group")]
     Groups(GroupsCommand),
@@ -128,6 +132,7 @@ pub async fn run(command: AccessCommand, context: &mut Context<'_, '_>) -> anyho
     let api = context.api()?;
     let request = match command {
         AccessCommand::Groups(command) => return groups::run(command, context).await,
+        AccessCommand::Report(args) => return args.run(context).await,
         AccessCommand::List { all } => return list(all, context).await,
         AccessCommand::Request { terms, wait } => return request(terms, wait, context).await,
         AccessCommand::Approve(which) => return approve(&which, context).await,

@@ -71,7 +71,7 @@ pub enum CommonCommand {
     /// Manage the access policy
     #[command(subcommand)]
     Policy(PolicyCommand),
-    /// Ask for access for a limited time, and decide the requests of others
+    /// Request and approve temporary access, and report who has access
     #[command(subcommand)]
     Access(AccessCommand),
     /// Manage keys for the REST API

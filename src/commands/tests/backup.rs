@@ -19,7 +19,8 @@ use hydrascale_cluster::{Cluster, Machine, seal_noise_key, unseal_noise_key};
 use hydrascale_config::Environment;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
-    CreateApiKey, CreatePreAuthKey, DeleteApiKey, DeletePreAuthKey, InitTailnet,
+    CreateApiKey, CreatePreAuthKey, DeleteApiKey, DeletePreAuthKey, InitTailnet, PutService,
+    ServiceDefinition,
 };
 use hydrascale_raft::{BackupError, KeyId, Keyring, Replica, ReplicaConfig, SealingKeys};
 use hydrascale_state::State;
@@ -42,6 +43,10 @@ async fn backup(dir: &TempDir) -> (Vec<u8>, Arc<Machine>) {
 
 async fn backup_of(dir: &TempDir, tailnet: InitTailnet) -> (Vec<u8>, Arc<Machine>) {
     let (replica, machine) = start(&dir.path().join("old"), tailnet).await;
+    (back_up_and_stop(replica).await, machine)
+}
+
+async fn back_up_and_stop(replica: Replica) -> Vec<u8> {
     replica.read_index().await.unwrap();
     let mut stream = replica.backup().unwrap();
     let mut bytes = Vec::new();
@@ -49,7 +54,7 @@ async fn backup_of(dir: &TempDir, tailnet: InitTailnet) -> (Vec<u8>, Arc<Machine
         bytes.extend_from_slice(&chunk.unwrap());
     }
     replica.shutdown().await;
-    (bytes, machine)
+    bytes
 }
 
 /// Starts a single-replica cluster with a tailnet, a user and keys.
@@ -160,6 +165,26 @@ fn call_at(dir: &Path, words: &[&str], is_terminal: bool) -> (u8, String, String
 /// Like [`call`], for use within a runtime: commands create their own.
 pub(super) fn call_apart(dir: &Path, words: &[&str]) -> (u8, String, String) {
     std::thread::scope(|scope| scope.spawn(|| call(dir, words)).join()).unwrap()
+}
+
+#[tokio::test]
+async fn an_access_report_reads_a_sealed_backup_without_its_key() {
+    let dir = TempDir::new().unwrap();
+    let (_, tailnet) = sealed_tailnet(&dir.path().join("unknown.key"));
+    let (replica, machine) = start(&dir.path().join("old"), tailnet).await;
+    let cluster = Cluster::new(Arc::new(replica.clone()), machine, ReplicaId(replica.id().0), 1);
+    let definition = Some(ServiceDefinition {
+        name: "svc:web".to_owned(),
+        ports: vec!["tcp:80".to_owned()],
+        ..ServiceDefinition::default()
+    });
+    cluster.ok(PutService { definition, ..PutService::default() }).await;
+    let file = dir.path().join("backup").display().to_string();
+    fs::write(&file, back_up_and_stop(replica).await).unwrap();
+    let (_, out, err) =
+        call_apart(dir.path(), &["access", "report", "svc:web", "--csv", "--backup", &file]);
+    let row = "alice,user,,permanent,*,*,svc:web,*,,the default rule,,,,no active device";
+    assert_eq!(out.replace('"', "").lines().nth(1), Some(row), "{err}");
 }
 
 #[tokio::test]

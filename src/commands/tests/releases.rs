@@ -87,3 +87,19 @@ async fn the_data_directory_of_the_previous_release_is_read() {
     let machine = start(dir.path()).await;
     check_release(&machine);
 }
+
+#[test]
+fn an_access_report_reads_each_tailnet_at_the_time_of_the_backup() {
+    let dir = TempDir::new().unwrap();
+    let backup = testdata("releases/0.1.0/backup").display().to_string();
+    let report = |tailnet: &str| {
+        let words = ["access", "report", "laptop", "--backup", &backup, "--tailnet", tailnet];
+        call_apart(dir.path(), &words)
+    };
+    for tailnet in ["default", "further"] {
+        let (code, out, err) = report(tailnet);
+        assert_eq!((code, out.as_str()), (0, "No rule gives this access\n"), "{err}");
+        assert!(err.contains("Access at 2026-12-31 18:59:14 UTC"), "{err}");
+    }
+    assert!(report("other").2.contains("has no tailnet"));
+}
