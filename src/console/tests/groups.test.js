@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { entriesOf, groupsOf, propertyOf, usesOf } from '../app/users/groups';
+import { entriesOf, groupsOf, propertyOf, rolesOf, usesOf } from '../app/users/groups';
 
 const POLICY = `{
   // "group:commented"
@@ -37,6 +37,20 @@ test('the uses of a group have their lines', () => {
     [owner.line, owner.name, grant.line, propertyOf(grant, 'dst'), others],
     [6, 'tag:web', 8, ['tag:web'], []],
   );
+});
+
+test('a user with approved access is a member', () => {
+  const requests = [
+    { group: 'group:prod', state: 'active', user: 'ann@example.com', userName: 'ann' },
+    { group: 'group:prod', state: 'waiting', user: 'bob@example.com', userName: 'bob' },
+  ];
+  const [group] = groupsOf(entriesOf('{"groups": {"group:prod": []}}'), USERS, requests);
+  assert.deepEqual(group.members, [USERS[0]]);
+});
+
+test('a group of approvers is in use', () => {
+  const requestable = [{ name: 'group:prod', requesters: [], approvers: ['group:leads'] }];
+  assert.deepEqual(rolesOf(requestable, 'group:leads'), ['Members approve requests for group:prod.']);
 });
 
 test('an empty policy has no entries', () => {

@@ -3,6 +3,7 @@
 import './details.css';
 import { Radio, SearchX } from 'lucide-preact';
 import { useState } from 'preact/hooks';
+import { AccessReport } from '../access/report';
 import { asError, call, path } from '../api';
 import { History } from '../audit/history';
 import { DnsOfMachine } from '../dns/profiles';
@@ -82,6 +83,7 @@ function Found({ machine, all }: { machine: Machine; all: Machine[] }) {
           {can('devices:posture_attributes:read') && <Posture machine={machine} />}
         </div>
       </div>
+      <AccessReport title="Who has access" query={{ destination: machine.id }} />
       <History target={`node ${machine.id}`} />
     </Page>
   );

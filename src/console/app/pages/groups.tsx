@@ -1,17 +1,21 @@
 // Groups of the policy and of identity providers.
 
 import { UsersRound } from 'lucide-preact';
-import { chips } from '../keys/tables';
-import { can, canEditPolicy } from '../live';
+import { AccessReport } from '../access/report';
+import { History } from '../audit/history';
+import { can, canEditPolicy, read } from '../live';
+import type { ListRequestableGroupsResponse } from '../openapi';
 import { link, parameter, route, setParameters } from '../route';
 import { Table } from '../table';
 import { count, some } from '../text';
 import { Badge, Chip, Empty, Loaded, Notice, Page, Search, Section } from '../ui';
-import { type Entry, type Group, inSection, propertyOf, usesOf } from '../users/groups';
+import { type Entry, type Group, inSection, rolesOf, usesOf } from '../users/groups';
 import { groupLink, hasYamlPolicy, readEntries, readGroups, readPeople } from '../users/list';
 import { UserTable } from '../users/table';
 
 const seesPolicy = () => can('policy_file:read') && !hasYamlPolicy();
+const readRoles = (name: string) =>
+  rolesOf(read<ListRequestableGroupsResponse>('/v1/access/group').data?.groups ?? [], name);
 const lineLink = (line: number) => link('policy', { line: `${line}` });
 const sourceOf = ({ name, line }: Group) => (line ? 'Policy' : `Identity provider ${name.split('@').pop()}`);
 
@@ -31,7 +35,7 @@ function List() {
   const [query, entries] = [parameter('q'), readEntries().data ?? []];
   const names = (group: Group) => group.members.map((user) => user.name);
   const matches = (group: Group) => [group.name, ...names(group)].join(' ').toLowerCase().includes(query.toLowerCase());
-  const uses = (group: Group) => usesOf(entries, group.name).length;
+  const uses = (group: Group) => usesOf(entries, group.name).length + readRoles(group.name).length;
   const columns = {
     Group: {
       key: (group: Group) => group.name,
@@ -98,14 +102,12 @@ function List() {
 const USE_COLUMNS = {
   Line: (entry: Entry) => <a href={lineLink(entry.line)}>Line {entry.line}</a>,
   Section: (entry: Entry) => entry.section,
-  From: (entry: Entry) => chips(propertyOf(entry, 'src')),
-  To: (entry: Entry) => chips(['dst', 'target'].flatMap((name) => propertyOf(entry, name))),
-  Allows: (entry: Entry) => ['ip', 'users', 'attr'].flatMap((name) => propertyOf(entry, name)).join(', '),
 };
 
 function Uses({ name }: { name: string }) {
   const uses = usesOf(readEntries().data ?? [], name);
   const tags = inSection(uses, 'tagOwners');
+  const roles = readRoles(name);
   return (
     <>
       <Section title="Rules" summary="Parts of the policy that name this group.">
@@ -115,6 +117,11 @@ function Uses({ name }: { name: string }) {
           empty="No rule names this group."
         />
       </Section>
+      {roles.length > 0 && (
+        <Section title="Access requests">
+          <div class="card">{roles.join(' ')}</div>
+        </Section>
+      )}
       {tags.length > 0 && (
         <Section title="Tags" summary="Members can give these tags to their nodes.">
           <div class="card">
@@ -148,7 +155,9 @@ function GroupPage({ group }: { group: Group }) {
           show={(all) => <UserTable users={all.filter((user) => ids.has(user.id))} empty="This group has no member." />}
         />
       </Section>
+      <AccessReport title="What this group can reach" query={{ group: name }} />
       {seesPolicy() && <Uses name={name} />}
+      {can('logs:configuration:read') && <History target={name} />}
     </Page>
   );
 }

@@ -1,5 +1,6 @@
 // Page of one user.
 
+import { AccessReport } from '../access/report';
 import { History } from '../audit/history';
 import { ApiKeyTable, AuthKeyTable } from '../keys/tables';
 import { EntityTable } from '../keys/lineage';
@@ -38,6 +39,7 @@ export function UserPage({ user }: { user: Person }) {
       {can('auth_keys:read') && <AuthKeys user={user} />}
       <ApiKeys user={user} />
       <Created user={user} />
+      <AccessReport title="What this user can reach" query={{ user: user.id }} />
       {can('logs:configuration:read') && <History target={`user ${user.id}`} />}
     </Page>
   );

@@ -1,6 +1,7 @@
 // Groups of the policy and of identity providers, and the parts of the policy that name them. Pure.
 
 import { type Node, getNodeValue } from 'jsonc-parser';
+import type { AccessRequest, RequestableGroup } from '../openapi';
 import { items, lineCounter, members, parse } from '../policy/hujson';
 import type { User } from '../types';
 
@@ -48,7 +49,8 @@ export const textsOf = (value: unknown): string[] =>
 export const propertyOf = ({ value }: Entry, name: string) =>
   textsOf(Object.entries(value ?? {}).find(([key]) => key.toLowerCase() === name)?.[1]);
 
-export function groupsOf(entries: Entry[], users: User[]): Group[] {
+/** Returns the groups with their members, including those with an approved request. */
+export function groupsOf(entries: Entry[], users: User[], requests: AccessRequest[] = []): Group[] {
   const byName = new Map<string, User[]>();
   const provided = new Map<string, User[]>();
   const add = (map: typeof byName, key: string, user: User) => map.get(key)?.push(user) ?? map.set(key, [user]);
@@ -60,10 +62,14 @@ export function groupsOf(entries: Entry[], users: User[]): Group[] {
     const found = byName.get(text.replace(/@$/, ''));
     return found?.length === 1 ? found : [];
   }
+  const temporary = (name: string) =>
+    requests
+      .filter(({ group, state }) => group === name && state === 'active')
+      .flatMap(({ user, userName }) => byName.get(user)?.filter((member) => member.name === userName) ?? []);
   const defined = inSection(entries, 'groups').map(({ name, line, value }) => ({
     name,
     line,
-    members: [...new Set(textsOf(value).flatMap(find))],
+    members: [...new Set([...textsOf(value).flatMap(find), ...temporary(name)])],
     unknown: textsOf(value).filter((text) => find(text).length === 0),
   }));
   // A group of a provider that the policy uses exists even without members.
@@ -75,3 +81,10 @@ export function groupsOf(entries: Entry[], users: User[]): Group[] {
 
 export const usesOf = (entries: Entry[], name: string) =>
   entries.filter((entry) => textsOf(entry.value).includes(name));
+
+/** Returns a sentence for each requestable group that the members of a group can request or approve. */
+export const rolesOf = (requestable: RequestableGroup[], name: string) =>
+  requestable.flatMap((group) => [
+    ...(group.requesters.includes(name) ? [`Members can request ${group.name}.`] : []),
+    ...(group.approvers.includes(name) ? [`Members approve requests for ${group.name}.`] : []),
+  ]);

@@ -1,6 +1,7 @@
 // Users with their activity and groups, and what the pages need from the policy.
 
 import { type Resource, can, isLimited, live, read } from '../live';
+import type { ListAccessRequestsResponse } from '../openapi';
 import type { ListUsersResponse as Activities, User as Activity } from '../openapi_v2';
 import { NO_POLICY, readPolicy } from '../policy/draft';
 import { isYaml } from '../policy/hujson';
@@ -75,8 +76,9 @@ const limitedTo = (kind: string) => live.session?.limitedTo?.filter((limit) => l
 
 export function readGroups(): Resource<Group[]> {
   const [users, entries] = [readUsers(), readEntries()];
+  const access = can('policy_file:read') ? read<ListAccessRequestsResponse>('/v1/access/request').data : undefined;
   return {
-    data: users.data && entries.data && grouped(entries.data, users.data.users),
+    data: users.data && entries.data && grouped(entries.data, users.data.users, access?.requests),
     error: users.error ?? entries.error,
   };
 }

@@ -1,0 +1,96 @@
+// The server's report of who has access, for a node, a user or a group.
+
+import { Download } from 'lucide-preact';
+import { download } from '../download';
+import { can, isLimited, read } from '../live';
+import { csvOf } from '../machines/csv';
+import type { GetAccessReportResponse as Report, AccessReportRow as Row } from '../openapi';
+import { link } from '../route';
+import { Table } from '../table';
+import { Badge, Button, Loaded, Section, Time } from '../ui';
+import { userLink } from '../users/list';
+
+const SCOPES = ['policy_file:read', 'users:read', 'devices:core:read', 'services:read'];
+/** A longer list of names is collapsed. */
+const NAMES_MAX = 5;
+
+const list = (items: string[]) => items.join(', ');
+
+const names = (items: string[]) =>
+  items.length > NAMES_MAX ? (
+    <details>
+      <summary>Show all {items.length}</summary>
+      {list(items)}
+    </details>
+  ) : (
+    <small>{list(items)}</small>
+  );
+
+function terms({ access, approvers, until }: Row) {
+  if (access === 'permanent') return 'Permanent';
+  if (!until) return [<Badge>On request</Badge>, approvers.length > 0 && <small>approvers: {list(approvers)}</small>];
+  return [
+    <Badge tone="warn">Temporary</Badge>,
+    <small>
+      approved by {list(approvers)}, ends <Time at={until} />
+    </small>,
+  ];
+}
+
+const COLUMNS = {
+  Who: (row: Row) => (row.kind === 'user' ? [<a href={userLink(row)}>{row.name}</a>, names(row.devices)] : row.name),
+  To: (row: Row) => [row.destination, names(row.hosts)],
+  Allows: ({ ports, sshUsers, notes }: Row) => [
+    sshUsers.length > 0 ? `SSH as ${list(sshUsers)}` : list(ports),
+    <small>{list(notes)}</small>,
+  ],
+  Access: terms,
+  Rule: ({ line, source }: Row) => [
+    line > 0 ? <a href={link('policy', { line: `${line}` })}>Line {line}</a> : 'Default',
+    <small>for {source}</small>,
+  ],
+};
+
+const CSV_COLUMNS: Record<string, (row: Row) => unknown> = {
+  Name: (row) => row.name,
+  Kind: (row) => row.kind,
+  Devices: (row) => list(row.devices),
+  Access: (row) => row.access,
+  Source: (row) => row.source,
+  Destination: (row) => row.destination,
+  Hosts: (row) => list(row.hosts),
+  Ports: (row) => list(row.ports),
+  'SSH users': (row) => list(row.sshUsers),
+  Rule: (row) => row.rule,
+  Line: (row) => row.line || '',
+  Approvers: (row) => list(row.approvers),
+  Until: (row) => row.until,
+  Notes: (row) => list(row.notes),
+};
+
+function Exports({ report }: { report: Report }) {
+  const save = (name: string, type: string, text: string) => download(name, new Blob([text], { type }));
+  return (
+    <>
+      <Button icon={Download} onClick={() => save('access.csv', 'text/csv', csvOf(CSV_COLUMNS, report.rows))}>
+        Export CSV
+      </Button>
+      <Button icon={Download} onClick={() => save('access.json', 'application/json', JSON.stringify(report))}>
+        Export JSON
+      </Button>
+    </>
+  );
+}
+
+type Query = { destination: string } | { user: string } | { group: string };
+
+export function AccessReport({ title, query }: { title: string; query: Query }) {
+  if (isLimited() || !SCOPES.every(can)) return null;
+  const report = read<Report>(`/v1/access/report?${new URLSearchParams(query)}`);
+  const show = ({ rows }: Report) => <Table rows={rows} columns={COLUMNS} empty="No rule gives access at present." />;
+  return (
+    <Section title={title} actions={report.data && <Exports report={report.data} />}>
+      <Loaded from={report} show={show} />
+    </Section>
+  );
+}
