@@ -88,7 +88,11 @@ fn answer_pairs(
     let engine = &context.input.engine;
     let receivers =
         destinations.iter().filter_map(|dst| dst.node).chain(engine.nodes_with_routes());
-    let filter_bytes = receivers.take(PAIRS_MAX).map(|id| engine.filter_bytes_max(id)).max();
+    let built_bytes = |id| match question.connection.is_ssh_port() && context.input.runs_ssh(id) {
+        true => engine.filter_bytes_max(id) + engine.ssh_policy_bytes_max(id),
+        false => engine.filter_bytes_max(id),
+    };
+    let filter_bytes = receivers.take(PAIRS_MAX).map(built_bytes).max();
     let effort = filter_bytes.unwrap_or(0) / FILTER_BYTES_PER_EFFORT
         + rulebook.comparisons()
         + NODE_EFFORT * context.input.state.node_count()

@@ -24,6 +24,7 @@ impl Answer {
         let routers = Truncated::of(way.offers.iter().enumerate(), |(number, offer)| {
             RouterReport::of(offer, number == 0 && way.gets_route(offer), input)
         });
+        let notes = notes(way, !finding.logins.shown.is_empty(), is_only);
         let nodes = way.src.node.zip(way.dst.node);
         Self {
             allowed,
@@ -49,7 +50,7 @@ impl Answer {
             reverse: finding.reverse,
             routers: routers.shown,
             more_routers: routers.more,
-            notes: notes(way, is_only),
+            notes,
         }
     }
 
@@ -123,6 +124,9 @@ impl RouterReport {
             Availability::ShieldsUp => "shields up",
             Availability::Offline => "offline",
             Availability::Failing => "does not answer probes",
+            Availability::Healthy if state.webhooks().is_ip_forwarding_off(id) => {
+                "IP forwarding off"
+            }
             Availability::Healthy if !is_routed && state.router_rank(id).health().1.is_some() => {
                 "failed recently"
             }
@@ -141,7 +145,7 @@ impl RouterReport {
 }
 
 /// Returns facts that do not decide the verdict, such as settings that the server cannot see.
-fn notes(way: &Way<'_>, is_only: bool) -> Vec<String> {
+fn notes(way: &Way<'_>, has_logins: bool, is_only: bool) -> Vec<String> {
     let state = &way.context.input.state;
     let sender = way.sender.node();
     let receiver = way.receiver.node();
@@ -169,8 +173,8 @@ fn notes(way: &Way<'_>, is_only: bool) -> Vec<String> {
             "the source must select the exit node; its client is too old to report that",
         ),
         (
-            route.is_some_and(|route| state.webhooks().is_ip_forwarding_off(route.node.id)),
-            "the router reports that IP forwarding is off on its system, for IPv4 or for IPv6",
+            has_logins && receiver.is_some_and(|node| !way.context.input.runs_ssh(node.id)),
+            "the SSH rules have no effect until `tailscale set --ssh` is run on the destination",
         ),
         (
             receiver

@@ -4,9 +4,9 @@ use std::cmp::Reverse;
 use std::net::IpAddr;
 
 use hydrascale_policy::explain::Connection;
-use hydrascale_state::{Node, is_served};
+use hydrascale_state::{Node, VIA_RANGE, is_served};
 use hydrascale_types::NodeId;
-use hydrascale_types::tailcfg::{self, FilterRule, NetPortRange};
+use hydrascale_types::tailcfg::{self, FilterRule, NetPortRange, SshRule};
 use ipnet::IpNet;
 
 use crate::node::NodeContext;
@@ -99,8 +99,35 @@ impl<'a> NodeContext<'a> {
             && hop.is_online
             && back.is_some_and(|back| back.node.id == sender.id && back.is_online)
             && !receiver.hostinfo.shields_up
+            && !self.drops_forwarded(sender, packet.src)
+            && !self.drops_forwarded(receiver, packet.dst)
             && self.handles(receiver, packet)
             && self.filter_accepts(receiver, packet)
+    }
+
+    /// Returns true if the packets of an address need IP forwarding on a router that reports it as
+    /// off. The client itself handles the addresses of its node, of services and of 4via6 routes.
+    pub(super) fn drops_forwarded(self, router: &Node, address: IpAddr) -> bool {
+        let state = &self.input.state;
+        state.webhooks().is_ip_forwarding_off(router.id)
+            && state.node_by_ip(address).is_none()
+            && state.services().with_address(address).is_none()
+            && !VIA_RANGE.contains(&address)
+    }
+
+    /// Returns true if a node runs Tailscale SSH, and accepts no login from these addresses.
+    pub(super) fn refuses_logins(self, node: &Node, sources: &[IpAddr]) -> bool {
+        if !self.input.runs_ssh(node.id) {
+            return false;
+        }
+        let sources = Vec::from_iter(sources.iter().map(ToString::to_string));
+        let rejects = |rule: &SshRule| rule.action.as_ref().is_some_and(|action| action.reject);
+        let policy = self.input.ssh_policy(node.id);
+        let first = policy.rules.iter().find(|rule| {
+            (rejects(rule) || rule.ssh_users.values().any(|local| !local.is_empty()))
+                && rule.principals.iter().any(|principal| sources.contains(&principal.node_ip))
+        });
+        first.is_none_or(rejects)
     }
 
     /// Returns true if the destination of a packet is the node, or its client passes the packet on.

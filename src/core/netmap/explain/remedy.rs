@@ -88,6 +88,13 @@ pub enum Remedy {
     SignNode,
     /// Bring the node online.
     ConnectNode,
+    // The CLI of 0.1.0 cannot decode new actions, so the following ones are sent as the nearest old one.
+    /// Let a rule of `ssh` accept logins from the source at the node.
+    #[serde(rename = "addRule", skip_deserializing)]
+    AllowLogin,
+    /// Turn on IP forwarding in the system of the node, and connect it again.
+    #[serde(rename = "connectNode", skip_deserializing)]
+    EnableForwarding,
 }
 
 impl Problem {
@@ -139,6 +146,12 @@ impl Remedy {
             }
             Self::SignNode => format!("sign the key of {name} on a node with a trusted key"),
             Self::ConnectNode => format!("start Tailscale on {name}, and check its network"),
+            Self::AllowLogin => format!(
+                "add or correct a rule in the ssh section, or turn off Tailscale SSH on {name}"
+            ),
+            Self::EnableForwarding => {
+                format!("turn on IP forwarding on {name}, and then restart Tailscale there")
+            }
         }
     }
 
@@ -182,7 +195,11 @@ impl Remedy {
                 let keys = format!("{}{}", node?.node_key, rotation_key.unwrap_or_default());
                 format!("tailscale lock sign {keys}")
             }
+            Self::EnableForwarding => {
+                "sysctl -w net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1".to_owned()
+            }
             Self::RenewKey
+            | Self::AllowLogin
             | Self::EnableIpv4
             | Self::UseOneFamily
             | Self::MeetPosture { .. }

@@ -52,6 +52,7 @@ pub(super) fn steps(way: &Way<'_>, finding: &Finding<'_>, names_ends: bool) -> V
     walk.families([(way.sender, sender), (way.receiver, receiver)]);
     walk.posture(sender);
     walk.rule();
+    walk.login(receiver);
     for subject in [sender, receiver] {
         walk.lock(subject);
         walk.presence(subject);
@@ -198,6 +199,20 @@ impl Walk<'_> {
             (None, None) => ("no rule allows it".to_owned(), Some(Remedy::AddRule)),
         };
         self.add(Stage::Rule, Subject::NONE, text, remedy);
+    }
+
+    fn login(&mut self, receiver: Subject<'_>) {
+        // A node without access is in no SSH policy, and has a step of its own.
+        let mut nodes = self.way.sender.node().into_iter().chain(receiver.node);
+        if !self.way.is_login_refused || !nodes.all(Node::is_authorized) {
+            return;
+        }
+        let name = receiver.name;
+        let mut text = format!("{name} runs Tailscale SSH, and no SSH rule lets the source log in");
+        if let Some(rule) = self.finding.logins.shown.first() {
+            text = format!("{text}; see {}", rule.place());
+        }
+        self.add(Stage::Rule, receiver, text, Some(Remedy::AllowLogin));
     }
 
     fn lock(&mut self, subject: Subject<'_>) {

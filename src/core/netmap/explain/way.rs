@@ -47,6 +47,8 @@ pub(super) struct Way<'a> {
     pub(super) offers: Vec<Offer<'a>>,
     /// Addresses of the destination that a packet reaches.
     pub(super) reached: Vec<IpAddr>,
+    /// True if Tailscale SSH answers the connection, and accepts no login from the source.
+    pub(super) is_login_refused: bool,
     /// True if the real sender may be a router beyond [`SENDERS_MAX`].
     pub(super) has_untried_senders: bool,
 }
@@ -69,6 +71,7 @@ impl<'a> Way<'a> {
             receiver: Carrier::of(context, dst)?,
             offers: Vec::new(),
             reached: Vec::new(),
+            is_login_refused: false,
             has_untried_senders: false,
         };
         if let Carrier::Router(address, offer) = &mut way.sender {
@@ -79,6 +82,10 @@ impl<'a> Way<'a> {
         }
         if src == dst || way.is_local() {
             return None;
+        }
+        if let Carrier::Own(node) = way.receiver {
+            way.is_login_refused =
+                connection.is_ssh_port() && context.refuses_logins(node, &src.addresses);
         }
         way.sort_offers(finding);
         let hop = way.send();
@@ -166,7 +173,8 @@ impl<'a> Way<'a> {
             };
             let src = sources.iter().find(|src| src.is_ipv4() == dst.is_ipv4());
             let packet = src.map(|&src| Packet { src, dst, connection });
-            let arrives = packet.is_some_and(|packet| self.context.delivers(sender, hop, packet));
+            let arrives = !self.is_login_refused
+                && packet.is_some_and(|packet| self.context.delivers(sender, hop, packet));
             self.reached.extend(arrives.then_some(dst));
             // An exit node gets all packets without a route, also those that are not meant for it.
             if arrives || hop.route.prefix_len() > 0 {

@@ -210,6 +210,9 @@ impl Case {
             Remedy::ServePort { port, .. } => device.served.extend([port.clone()]),
             Remedy::SignNode => device.unsigned = false,
             Remedy::ConnectNode => device.offline = false,
+            Remedy::AllowLogin | Remedy::EnableForwarding => {
+                unreachable!("no case has this obstacle")
+            }
         }
     }
 

@@ -138,14 +138,7 @@ fn all_routers_are_listed_with_what_the_server_cannot_decide() {
     offer(&mut case, 2, &[SUBNET]);
     offer(&mut case, 3, &[SUBNET]);
     case.devices[1].advertised = routes(&[SUBNET]);
-    let mut net = case.build();
-    let forwarding = pb::UpdateNode {
-        ip_forwarding_off: net.state.webhooks().ip_forwarding_update(NodeId(3), true),
-        ..Default::default()
-    };
-    net.update(NodeId(3), forwarding);
-    net.take_delta();
-    let answer = answer(&net, "laptop", ADDRESSES[0]);
+    let answer = answer(&case.build(), "laptop", ADDRESSES[0]);
     let routers = answer.routers.iter();
     let routers =
         Vec::from_iter(routers.map(|router| (&*router.name, &*router.status, router.used)));
@@ -156,7 +149,52 @@ fn all_routers_are_listed_with_what_the_server_cannot_decide() {
     ];
     assert_eq!((answer.allowed, routers), (true, expected.into()));
     assert!(answer.notes[0].contains("--accept-routes"));
-    assert!(answer.notes[1].contains("IP forwarding is off"));
+}
+
+#[test]
+fn a_router_without_ip_forwarding_blocks_only_what_its_system_must_forward() {
+    let mut case = allowing(&["*"]);
+    case.grants.push(json!({"src": [SUBNET], "dst": ["alice@"], "ip": ["*"]}));
+    offer(&mut case, 2, &[SUBNET, "fd7a:115c:a1e0:b1a:0:7:a14:0/112", "0.0.0.0/0", "::/0"]);
+    case.devices[0].exit_node = Some(2);
+    let mut net = case.build();
+    for is_off in [true, false] {
+        let report = pb::UpdateNode { ip_forwarding_off: Some(is_off), ..Default::default() };
+        net.update(NodeId(3), report);
+        net.take_delta();
+        for (src, dst) in
+            [("laptop", ADDRESSES[0]), (ADDRESSES[0], "laptop"), ("laptop", "8.8.8.8")]
+        {
+            let answer = answer(&net, src, dst);
+            assert_eq!(answer.allowed, !is_off, "{src} to {dst}");
+            assert!(answer.allowed || obstacle(&answer).contains("IP forwarding is off"));
+        }
+        for dst in ["one", ADDRESSES[2]] {
+            assert!(answer(&net, "laptop", dst).allowed, "{dst}");
+        }
+    }
+}
+
+#[test]
+fn an_open_port_22_is_blocked_if_tailscale_ssh_accepts_no_login() {
+    let mut net = allowing(&["*"]).build();
+    assert!(answer(&net, "laptop", "one:22").allowed);
+    net.report(NodeId(3), r#"{"sshHostKeys": ["key"]}"#);
+    for (src, recorders, verdict) in [
+        ("bob@", vec![], Verdict::Blocked),
+        ("alice@", vec!["tag:absent"], Verdict::Blocked),
+        ("alice@", vec![], Verdict::Allowed),
+    ] {
+        let rule = json!({"action": "accept", "src": [src], "dst": ["autogroup:tagged"],
+            "users": ["root"], "enforceRecorder": !recorders.is_empty(), "recorder": recorders});
+        net.set_policy(&json!({"tagOwners": {"tag:absent": []}, "ssh": [rule]}).to_string());
+        net.take_delta();
+        let login = answer(&net, "laptop", "one:22");
+        assert_eq!(login.verdict, verdict, "{rule}");
+        assert!(login.allowed || obstacle(&login).starts_with("one runs Tailscale SSH"));
+        serde_json::from_value::<Answer>(json!(login)).unwrap();
+        assert!(answer(&net, "laptop", "one:80").allowed);
+    }
 }
 
 #[test]

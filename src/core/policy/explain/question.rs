@@ -63,6 +63,11 @@ impl Connection {
         }
     }
 
+    /// Returns true for the port that Tailscale SSH takes over.
+    pub fn is_ssh_port(self) -> bool {
+        self.port.is_some() && self.is_ssh()
+    }
+
     /// Returns true if an SSH login is included.
     pub(super) fn is_ssh(self) -> bool {
         matches!(self.port, None | Some(22)) && matches!(self.protocol, None | Some(TCP))

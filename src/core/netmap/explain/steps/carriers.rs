@@ -16,7 +16,7 @@ use crate::explain::way::Offer;
 type Check = (String, Option<Remedy>);
 
 impl Walk<'_> {
-    /// Adds the step for the route to an address.
+    /// Adds the steps for the route to an address.
     pub(super) fn route(
         &mut self,
         address: IpAddr,
@@ -33,6 +33,11 @@ impl Walk<'_> {
             }
         };
         self.add(Stage::Route, router, text, remedy);
+        if router.node.is_some_and(|node| self.way.context.drops_forwarded(node, address)) {
+            let name = router.name;
+            let text = format!("{name} reports that IP forwarding is off, for IPv4 or for IPv6");
+            self.add(Stage::Route, router, text, Some(Remedy::EnableForwarding));
+        }
     }
 
     fn check_offer(&self, offer: &Offer<'_>, receives: bool) -> Check {
