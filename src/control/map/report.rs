@@ -90,11 +90,14 @@ impl Report<'_> {
     fn update(&self, state: &State, node: NodeId, has_sent_paths: bool) -> pb::UpdateNode {
         let capver = u16::try_from(self.request.version).ok().filter(|capver| *capver != 0);
         let is_off = self.request.debug_flags.iter().any(|flag| flag == FORWARDING_OFF);
+        let hostinfo = self.request.hostinfo.as_ref();
+        let is_router = hostinfo.is_some_and(|hostinfo| !hostinfo.routable_ips.is_empty());
+        let changed_forwarding = state.webhooks().ip_forwarding_update(node, is_off);
         let mut update = pb::UpdateNode {
             node_id: node.0,
             hostinfo_json: storable_hostinfo(self.session, self.body),
             capver: capver.map(u32::from),
-            ip_forwarding_off: state.webhooks().ip_forwarding_update(node, is_off),
+            ip_forwarding_off: is_router.then_some(is_off).or(changed_forwarding),
             ..pb::UpdateNode::default()
         };
         if !has_sent_paths {
@@ -125,6 +128,9 @@ fn changes(state: &State, mut update: pb::UpdateNode) -> Option<pb::UpdateNode> 
     }
     update.endpoints.take_if(|endpoints| are_stored(node, endpoints));
     update.capver.take_if(|capver| *capver == u32::from(node.capver));
+    update
+        .ip_forwarding_off
+        .take_if(|is_off| *is_off == state.webhooks().is_ip_forwarding_off(node.id));
     let unchanged = pb::UpdateNode { node_id: node.id.0, ..pb::UpdateNode::default() };
     (update != unchanged).then_some(update)
 }

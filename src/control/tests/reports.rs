@@ -88,6 +88,17 @@ async fn a_router_without_ip_forwarding_is_reported_to_webhooks() {
 }
 
 #[tokio::test]
+async fn a_forwarding_warning_that_ends_before_it_is_stored_does_not_stay() {
+    let (server, client, session) = registered().await;
+    server.log.set_available(false);
+    for flags in [json!(["warn-ip-forwarding-off"]), json!([])] {
+        let fields = json!({ "Hostinfo": { "RoutableIPs": ["10.0.0.0/8"] }, "DebugFlags": flags });
+        assert_eq!(session.post("/machine/map", &report(&client, fields)).await.0, StatusCode::OK);
+    }
+    assert_eq!(server.cluster.pending_reports().last().unwrap().ip_forwarding_off, Some(false));
+}
+
+#[tokio::test]
 async fn a_report_is_stored_and_answered_with_nothing() {
     let (server, client, session) = registered().await;
     let disco = DiscoKey::from_bytes([5; 32]);
