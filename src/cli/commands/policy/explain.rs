@@ -4,7 +4,7 @@ use std::fmt::{Debug, Write as _};
 
 use clap::Args;
 use hydrascale_api_types::policy::{EXPLAIN_POLICY, ExplainResponse};
-use hydrascale_netmap::explain::{Answer, EndReport, Explanation, Step, Verdict};
+use hydrascale_netmap::explain::{Answer, EndReport, Explanation, Verdict};
 use hydrascale_policy::explain::RuleReport;
 
 use crate::context::Context;
@@ -22,6 +22,9 @@ pub struct ExplainArgs {
     /// Protocol: tcp, udp, icmp, or another name or number [default: TCP or UDP]
     #[arg(long)]
     proto: Option<String>,
+    /// Also show every step, the nearly matching rules, and all routers
+    #[arg(short, long)]
+    verbose: bool,
 }
 
 pub(super) async fn run(args: ExplainArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
@@ -31,11 +34,11 @@ pub(super) async fn run(args: ExplainArgs, context: &mut Context<'_, '_>) -> any
         .query("dst", args.dst)
         .optional_query("proto", args.proto);
     let ExplainResponse(explained) = context.api()?.call(call).await?;
-    context.out.result(text(&explained).trim_end(), &explained)
+    context.out.result(text(&explained, args.verbose).trim_end(), &explained)
 }
 
 /// Formats the explanation as text.
-fn text(explained: &Explanation) -> String {
+fn text(explained: &Explanation, is_verbose: bool) -> String {
     let mut lines = Lines(headline(explained));
     if let Some(fault) = &explained.fault {
         lines.add(
@@ -44,13 +47,23 @@ fn text(explained: &Explanation) -> String {
         );
     }
     for answer in &explained.answers {
-        lines.0.push('\n');
-        lines.answer(answer);
+        if is_verbose || explained.pairs > 1 {
+            lines.0.push('\n');
+            lines.pairs(answer);
+        }
+        lines.obstacle(answer);
+        match is_verbose {
+            true => lines.details(answer),
+            false => lines.summary(answer),
+        }
     }
     let more = explained.more_answers;
     if more != 0 {
         lines.0.push('\n');
         lines.add(0, &format!("and {more} more results: specify fewer nodes to see them"));
+    }
+    if !is_verbose && explained.verdict != Verdict::Allowed {
+        lines.add(0, "Add --verbose to see all steps and rules.");
     }
     lines.0
 }
@@ -66,7 +79,7 @@ fn headline(explained: &Explanation) -> String {
     let verdict = match explained.verdict {
         Verdict::Allowed => format!("ALLOWED {version}"),
         Verdict::Denied => format!("DENIED {version}"),
-        Verdict::Blocked => format!("BLOCKED, although it is allowed {version}"),
+        Verdict::Blocked => format!("BLOCKED, although the traffic is allowed {version}"),
         Verdict::Mixed => format!(
             "ALLOWED for {} of {} pairs {version}",
             explained.allowed_pairs, explained.pairs
@@ -88,16 +101,30 @@ impl Lines {
         let _ = writeln!(self.0, "{indent}{text}");
     }
 
-    fn answer(&mut self, answer: &Answer) {
+    fn pairs(&mut self, answer: &Answer) {
         let verdict = lowercase(answer.verdict);
         for pair in &answer.pairs {
             let (src, dst) = (end(&pair.src), end(&pair.dst));
             self.add(0, &format!("{src} -> {dst}: {verdict}"));
         }
         self.more(0, answer.more_pairs);
-        if let Some(step) = answer.obstacle.and_then(|index| answer.steps.get(index)) {
-            self.obstacle(step);
+    }
+
+    /// Adds the rules and the router of a working connection, and what the verdict cannot cover.
+    fn summary(&mut self, answer: &Answer) {
+        if !answer.allowed {
+            return;
         }
+        for rule in answer.rules.first().into_iter().chain(&answer.logins) {
+            self.add(1, &format!("{}: {}", rule.place(), rule.reason));
+        }
+        for router in answer.routers.iter().filter(|router| router.used) {
+            self.add(1, &format!("Router: {} ({})", router.name, router.route));
+        }
+        self.notes(answer);
+    }
+
+    fn details(&mut self, answer: &Answer) {
         self.add(1, "Steps");
         for step in &answer.steps {
             let mark = if step.problem.is_some() { "FAIL" } else { "ok" };
@@ -119,12 +146,19 @@ impl Lines {
             self.add(2, &format!("{name} ({route}): {status}{used}"));
         }
         self.more(2, answer.more_routers);
+        self.notes(answer);
+    }
+
+    fn notes(&mut self, answer: &Answer) {
         for note in &answer.notes {
             self.add(1, &format!("Note: {note}"));
         }
     }
 
-    fn obstacle(&mut self, step: &Step) {
+    fn obstacle(&mut self, answer: &Answer) {
+        let Some(step) = answer.obstacle.and_then(|index| answer.steps.get(index)) else {
+            return;
+        };
         self.add(1, &format!("First to fix: {}", step.text));
         if let Some(problem) = &step.problem {
             self.add(2, &format!("Remedy: {}", problem.advice));
