@@ -1,6 +1,7 @@
 //! The policy, its earlier versions and its effects.
 
 use hydrascale_netmap::explain::Explanation;
+use hydrascale_policy::UnmatchedRule;
 use hydrascale_policy::explain::AccessList;
 use hydrascale_state::POLICY_BYTES_MAX;
 use hydrascale_state::rights::Area::Policy;
@@ -126,6 +127,25 @@ pub struct CheckResponse {
     /// The same warnings, with their positions as numbers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub diagnostics: Vec<PolicyDiagnostic>,
+    /// Rules that match nothing, in file order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unmatched: Vec<UnmatchedRuleJson>,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[schema(as = UnmatchedRule)]
+pub struct UnmatchedRuleJson {
+    pub line: u32,
+    pub column: u32,
+    /// False if a new node, route or service can make the rule match.
+    pub permanent: bool,
+    pub message: String,
+}
+
+impl From<UnmatchedRule> for UnmatchedRuleJson {
+    fn from(UnmatchedRule { at, is_permanent, message }: UnmatchedRule) -> Self {
+        Self { line: at.line, column: at.column, permanent: is_permanent, message }
+    }
 }
 
 /// Warning about a place in the text of a policy.

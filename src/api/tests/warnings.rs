@@ -65,6 +65,17 @@ async fn a_warning_about_a_policy_has_its_position_as_numbers() {
 }
 
 #[tokio::test]
+async fn a_rule_that_matches_nothing_is_listed_apart_from_the_warnings() {
+    let tailnet = TestTailnet::new().await;
+    let policy = r#"{"grants": [{"src": ["*"], "dst": ["autogroup:tagged"], "ip": ["22"]}]}"#;
+    let checked = tailnet.ok("POST", "/policy/check", json!({"policy": policy})).await;
+    let message =
+        "grants[0] matches nothing at present: it has no destination; autogroup:tagged has no node";
+    let rule = json!({"line": 1, "column": 13, "permanent": false, "message": message});
+    assert_eq!(checked, json!({"unmatched": [rule]}));
+}
+
+#[tokio::test]
 async fn a_picture_or_an_attribute_that_clients_cannot_use_gets_a_warning() {
     let mut tailnet = TestTailnet::new().await;
     tailnet.node("alice", "laptop", &[]).await;

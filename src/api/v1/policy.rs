@@ -21,7 +21,7 @@ use hydrascale_api_types::{NoBody, hujson_format};
 use hydrascale_cluster::{ProposeError, attach_references, retired_tag_warnings};
 use hydrascale_config::PolicyMode;
 use hydrascale_machine::LEVEL_0_2;
-use hydrascale_policy::CheckedPolicy;
+use hydrascale_policy::{CheckedPolicy, unmatched_rules};
 use hydrascale_proto::state::v1::{RefusalCode, SetPolicy};
 use hydrascale_state::{POLICY_BYTES_MAX, Part, PolicyVersion, State};
 use hydrascale_types::Finding;
@@ -135,7 +135,11 @@ fn find_version<'a>(
 }
 
 async fn check(call: Call, _: Path<0>, body: PolicyRequest) -> ApiResult<CheckResponse> {
-    let (_, CheckedPolicy { warnings, .. }) = validate(&call, call.state(), body.policy).await?;
+    let state = call.state();
+    let (_, CheckedPolicy { warnings, document, .. }) =
+        validate(&call, Arc::clone(&state), body.policy).await?;
+    let rules = run_blocking(move || unmatched_rules(&document, Some(&*state))).await?;
+    let unmatched = rules.into_iter().map(Into::into).collect();
     let diagnostics = warnings
         .shown()
         .map(|warning| PolicyDiagnostic {
@@ -144,7 +148,7 @@ async fn check(call: Call, _: Path<0>, body: PolicyRequest) -> ApiResult<CheckRe
             message: warning.message,
         })
         .collect();
-    Ok(CheckResponse { warnings: warnings.lines(), diagnostics })
+    Ok(CheckResponse { warnings: warnings.lines(), diagnostics, unmatched })
 }
 
 /// Validates a policy and returns it with the results. Runs on a blocking thread, because it

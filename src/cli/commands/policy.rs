@@ -11,7 +11,7 @@ use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use hydrascale_api_types::policy::{
     CHECK_POLICY, GET_POLICY, GET_POLICY_VERSION, LIST_POLICY_VERSIONS, PolicyRequest,
-    PolicyVersionJson, ROLL_BACK_POLICY, RollbackRequest, SET_POLICY,
+    PolicyVersionJson, ROLL_BACK_POLICY, RollbackRequest, SET_POLICY, UnmatchedRuleJson,
 };
 use hydrascale_state::POLICY_BYTES_MAX;
 use similar::TextDiff;
@@ -52,7 +52,7 @@ pub enum PolicyCommand {
         #[arg(short = 'm', long)]
         comment: Option<String>,
     },
-    /// Validate a policy and run its tests without changing anything
+    /// Validate a policy, run its tests, and list the rules that match nothing
     Check {
         /// Policy file, or - for standard input [default: the current policy]
         #[arg(short, long, value_name = "FILE")]
@@ -178,9 +178,19 @@ async fn check(file: Option<&str>, context: &mut Context<'_, '_>) -> anyhow::Res
     };
     let body = PolicyRequest { policy: text, ..PolicyRequest::default() };
     let api = context.api()?.waiting_longer(check_time(body.policy.len()));
-    let answer = api.send(CHECK_POLICY.call([]), &body).await?;
+    let mut answer = api.send(CHECK_POLICY.call([]), &body).await?;
+    if context.is_headscale() {
+        answer.unmatched.clear();
+    }
     context.warn(&answer.warnings);
+    list_unmatched(&answer.unmatched, context);
     context.out.result("Policy is valid", &answer)
+}
+
+fn list_unmatched(rules: &[UnmatchedRuleJson], context: &mut Context<'_, '_>) {
+    for UnmatchedRuleJson { line, column, message, .. } in rules {
+        context.out.hint(&format!("line {line}, column {column}: {message}"));
+    }
 }
 
 /// Returns the text of a version, or of the current policy.

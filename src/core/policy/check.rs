@@ -3,9 +3,11 @@
 mod offline;
 mod run_tests;
 pub(crate) mod spelling;
+mod unmatched;
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::Arc;
 
 use hydrascale_proto::state::v1::PolicyReferences;
 use hydrascale_state::{POLICY_BYTES_MAX, ROUTER_PRIORITY, State};
@@ -16,6 +18,7 @@ use hydrascale_types::Timestamp;
 pub use self::offline::{OfflineCheck, check_offline};
 use self::run_tests::Outcome;
 pub(crate) use self::run_tests::tested;
+pub use self::unmatched::{UnmatchedRule, unmatched_rules};
 use super::attributes::{DISABLE_HYBRID_HANDSHAKES, disables_hybrid_handshakes, harm, risk};
 use super::budget::admission::admit;
 use super::document::{Document, Text, tag_warning};
@@ -105,6 +108,8 @@ pub struct CheckedPolicy {
     pub warnings: Warnings,
     /// Names and addresses to store with it.
     pub references: PolicyReferences,
+    /// The decoded text.
+    pub document: Arc<Document>,
 }
 
 impl Engine {
@@ -121,7 +126,11 @@ impl Engine {
     ) -> Result<CheckedPolicy, PolicyErrors> {
         let table = |tested: &State| self.table.reused_for_tests(own_state, tested);
         let (document, warnings) = check_with(text, state, table)?;
-        Ok(CheckedPolicy { warnings, references: references_of(&document, state) })
+        Ok(CheckedPolicy {
+            warnings,
+            references: references_of(&document, state),
+            document: Arc::new(document),
+        })
     }
 }
 

@@ -47,7 +47,9 @@ pub use self::applications::{APP_CONNECTORS, Application};
 pub use self::attributes::known::{NEXTDNS, attribute_warning, is_nextdns_profile};
 pub use self::attributes::update::{InvalidAttribute, attribute_updates};
 pub use self::attributes::{ATTRIBUTES_OF_ALL, SUGGEST_EXIT_NODE, risk as attribute_risk};
-pub use self::check::{CheckedPolicy, OfflineCheck, Warnings, check, check_offline};
+pub use self::check::{
+    CheckedPolicy, OfflineCheck, UnmatchedRule, Warnings, check, check_offline, unmatched_rules,
+};
 pub use self::difference::{Difference, PeerChange};
 pub use self::document::{
     Acl, AutoApprovers, DerpRegions, Document, Grant, IpEntry, Names, NodeAttr, SshRule, SshTest,

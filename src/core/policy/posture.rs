@@ -167,7 +167,34 @@ fn kind(attribute: &str) -> Option<Kind> {
     known.map(|(_, kind)| *kind)
 }
 
+/// Maximum length of a posture that is searched for contradictions, which takes quadratic time.
+const SEARCHED_BYTES_MAX: usize = 2048;
+
 impl Posture {
+    /// Returns true if it is certain that no node can meet all conditions.
+    pub(super) fn is_impossible(&self) -> bool {
+        let bytes: usize = self.conditions.iter().map(|condition| condition.text.len()).sum();
+        bytes <= SEARCHED_BYTES_MAX
+            && self.conditions.iter().any(|condition| self.excludes(condition))
+    }
+
+    /// Returns true if each value that meets a condition fails one for the same attribute.
+    fn excludes(&self, condition: &Condition) -> bool {
+        let fails = |value: Option<&Literal>| {
+            let mut others = self.conditions.iter();
+            others
+                .any(|other| other.attribute == condition.attribute && !other.holds(value.cloned()))
+        };
+        let comparison = &condition.comparison;
+        if *comparison == Comparison::NotSet
+            || Setter::of(&condition.attribute) == Setter::Unsupported
+        {
+            return fails(None);
+        }
+        matches!(comparison, Comparison::Is(_) | Comparison::In(_))
+            && comparison.literals().0.iter().all(|literal| fails(Some(literal)))
+    }
+
     /// Returns true if all conditions are met; `attribute` returns the value of an attribute.
     pub(super) fn holds(&self, attribute: impl Fn(&str) -> Option<Literal>) -> bool {
         let holds = |condition: &Condition| condition.holds(attribute(&condition.attribute));

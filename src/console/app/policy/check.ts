@@ -3,7 +3,7 @@
 import { getLocation } from 'jsonc-parser';
 import { useEffect, useState } from 'preact/hooks';
 import { ApiError, asError, call } from '../api';
-import type { CheckPolicyResponse } from '../openapi';
+import type { CheckPolicyResponse, UnmatchedRule } from '../openapi';
 import { type Finding, offsetOf, parseErrors } from './findings';
 import type { Path } from './hujson';
 
@@ -15,6 +15,7 @@ export interface Check {
   text: string;
   isValid: boolean;
   found: Finding[];
+  unmatched?: UnmatchedRule[];
 }
 
 /** Throws if the server cannot check the text now. */
@@ -23,7 +24,8 @@ async function check(text: string): Promise<Check> {
     const checked = await call<CheckPolicyResponse>('POST /v1/policy/check', { body: { policy: text } });
     // Version 0.1.0 sends only lines of text.
     const warnings = checked.diagnostics ?? checked.warnings?.map((message) => ({ line: 0, column: 0, message })) ?? [];
-    return { text, isValid: true, found: warnings.map((warning) => ({ ...warning, isError: false })) };
+    const found = warnings.map((warning) => ({ ...warning, isError: false }));
+    return { text, isValid: true, found, unmatched: checked.unmatched };
   } catch (thrown) {
     const { location, status, message } = asError(thrown);
     if (!location && (status === 0 || status >= 429)) throw thrown;

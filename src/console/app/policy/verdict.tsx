@@ -42,6 +42,18 @@ export function Findings({ check, goTo, ...forms }: FormsProps & { check?: Check
           </li>
         );
       })}
+      {check?.unmatched && (
+        <li>
+          <details>
+            <summary>Rules that match nothing: {check.unmatched.length}</summary>
+            {check.unmatched.map((rule) => (
+              <p>
+                {rule.message} <Button onClick={() => goTo(rule)}>Line {rule.line}</Button>
+              </p>
+            ))}
+          </details>
+        </li>
+      )}
     </ul>
   );
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use hydrascale_syntax::{PolicyError, PolicyErrors};
 
 use super::run_tests::{run_offline, tested};
-use super::{Warnings, check_length, validate};
+use super::{UnmatchedRule, Warnings, check_length, unmatched_rules, validate};
 use crate::document::Document;
 use crate::node_table::NodeTable;
 use crate::selector::{LocatedSelector, Selector};
@@ -18,6 +18,8 @@ const NAMES_MAX: usize = 20;
 pub struct OfflineCheck {
     /// Parts that have no effect in any tailnet.
     pub warnings: Warnings,
+    /// Rules that match nothing in any tailnet.
+    pub unmatched: Vec<UnmatchedRule>,
     /// What only a server can check, one line each.
     pub not_checked: Vec<String>,
 }
@@ -50,7 +52,7 @@ pub fn check_offline(text: &str) -> Result<OfflineCheck, PolicyErrors> {
         PolicyError { at, message }
     });
     not_checked.extend(Warnings(undecided.collect()).lines());
-    Ok(OfflineCheck { warnings, not_checked })
+    Ok(OfflineCheck { warnings, unmatched: unmatched_rules(&document.into(), None), not_checked })
 }
 
 /// Returns an error for each name without `@` that the policy does not define. A server accepts it

@@ -1,0 +1,204 @@
+//! What the sources and destinations of a rule resolve to, or the reason why they are empty.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hydrascale_state::State;
+
+use super::Gap;
+use crate::engine::Engine;
+use crate::selector::resolver::Resolver;
+use crate::selector::{Autogroup, LocatedSelector, Selector};
+use crate::services::named_addresses;
+use crate::sets::node_set::NodeSet;
+use crate::sets::ranges::internet;
+
+/// Maximum number of selectors that one message explains.
+const REASONS_MAX: usize = 3;
+
+/// The nodes that selectors match, and the routers and exit nodes that lead to their addresses.
+#[derive(Clone, Default)]
+pub(super) struct End {
+    pub(super) nodes: NodeSet,
+    routers: NodeSet,
+}
+
+/// Resolver of lists of selectors.
+pub(super) struct Ends<'a> {
+    engine: &'a Engine,
+    state: Option<&'a State>,
+    resolver: Resolver<'a>,
+    known: BTreeMap<Selector, Result<End, Gap>>,
+    impossible_postures: BTreeSet<&'a String>,
+}
+
+impl<'a> Ends<'a> {
+    pub(super) fn new(engine: &'a Engine, state: Option<&'a State>) -> Self {
+        let postures = engine.document().names.postures.iter();
+        let impossible = postures.filter(|(_, posture)| posture.is_impossible());
+        Self {
+            engine,
+            state,
+            resolver: Resolver::new(engine),
+            known: BTreeMap::new(),
+            impossible_postures: impossible.map(|(name, _)| name).collect(),
+        }
+    }
+
+    /// Resolves a list, whose entries a message calls `role`. One matching entry is enough.
+    pub(super) fn of<'s>(
+        &mut self,
+        list: impl IntoIterator<Item = &'s LocatedSelector>,
+        role: &str,
+    ) -> Result<End, Gap> {
+        let mut union: Option<End> = None;
+        let mut gaps = Vec::new();
+        for located in list {
+            match self.cached(located) {
+                Ok(end) => {
+                    let all = union.get_or_insert_default();
+                    all.nodes.add(&end.nodes);
+                    all.routers.add(&end.routers);
+                }
+                Err(gap) => gaps.push(gap),
+            }
+        }
+        union.ok_or_else(|| {
+            let reasons = gaps.iter().take(REASONS_MAX).map(|gap| format!("; {}", gap.reason));
+            Gap {
+                is_permanent: gaps.iter().all(|gap| gap.is_permanent),
+                reason: format!("it has no {role}{}", String::from_iter(reasons)),
+            }
+        })
+    }
+
+    /// Resolves sources, of whose nodes only those count that meet one of the postures.
+    pub(super) fn sources(
+        &mut self,
+        list: &[LocatedSelector],
+        postures: &[String],
+    ) -> Result<End, Gap> {
+        let Some(conforming) = self.resolver.conforming(postures) else {
+            return self.of(list, "source");
+        };
+        // Postures do not apply to the addresses behind a router.
+        if !self.has_addresses(list)
+            && postures.iter().all(|name| self.impossible_postures.contains(name))
+        {
+            return Err(Gap::permanent("no node can meet all conditions of its posture"));
+        }
+        let End { nodes, routers } = self.of(list, "source")?;
+        if routers.is_empty() && !nodes.is_empty() && !nodes.intersects(&conforming) {
+            return Err(Gap::at_present("none of its sources meets its posture"));
+        }
+        Ok(End { nodes: nodes.intersection(&conforming), routers })
+    }
+
+    /// Resolves the destinations of a grant with `via`.
+    pub(super) fn behind(&mut self, list: &[LocatedSelector], via: &[String]) -> Result<End, Gap> {
+        if !self.has_addresses(list) {
+            return Err(Gap::permanent("via applies only to addresses behind a router"));
+        }
+        let end = self.of(list, "destination")?;
+        let is_routed = self.engine.table().nodes_at(&end.routers).any(|node| node.has_tag(via));
+        match is_routed {
+            true => Ok(end),
+            false => Err(Gap::at_present("no node with a tag of via routes to its destinations")),
+        }
+    }
+
+    /// Fails if one list names only IPv4 addresses, and the other only IPv6 addresses.
+    pub(super) fn check_families<'s>(
+        &mut self,
+        src: &[LocatedSelector],
+        dst: impl IntoIterator<Item = &'s LocatedSelector>,
+    ) -> Result<(), Gap> {
+        match (self.is_ipv4(src), self.is_ipv4(dst)) {
+            (Some(src), Some(dst)) if src != dst => {
+                Err(Gap::permanent("one end has only IPv4 addresses, and the other only IPv6"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns `None` unless all entries are addresses of one family.
+    fn is_ipv4<'s>(&mut self, list: impl IntoIterator<Item = &'s LocatedSelector>) -> Option<bool> {
+        let mut families = BTreeSet::new();
+        for located in list {
+            let scope = self.resolver.resolve(&located.selector);
+            let ranges = [scope.addresses.ranges().next()?, scope.addresses.ranges().last()?];
+            families.extend(ranges.map(|range| range.ends().0.is_ipv4()));
+        }
+        families.first().copied().filter(|_| families.len() == 1)
+    }
+
+    fn has_addresses(&mut self, list: &[LocatedSelector]) -> bool {
+        list.iter().any(|located| !self.resolver.resolve(&located.selector).addresses.is_empty())
+    }
+
+    fn cached(&mut self, located: &LocatedSelector) -> Result<End, Gap> {
+        if let Some(known) = self.known.get(&located.selector) {
+            return known.clone();
+        }
+        let resolved = self.resolve(located);
+        self.known.insert(located.selector.clone(), resolved.clone());
+        resolved
+    }
+
+    fn resolve(&mut self, located: &LocatedSelector) -> Result<End, Gap> {
+        let selector = &located.selector;
+        // A requestable group is usually empty. Without a state, any group could be one.
+        let is_requestable = matches!(selector, Selector::Group(name)
+            if self.state.is_none_or(|state| state.requestable_group(name).is_some()));
+        if is_requestable || *selector == Selector::Auto(Autogroup::SelfNodes) {
+            return Ok(self.hosts(&Selector::Auto(Autogroup::Member)));
+        }
+        let end = self.hosts(selector);
+        let names = &self.engine.document().names;
+        let mut services = self.engine.services();
+        let has_match = *selector == Selector::Any
+            || !end.nodes.is_empty()
+            || !end.routers.is_empty()
+            || services
+                .any(|hosted| named_addresses(&[selector], &hosted.service, names).is_some());
+        if has_match { Ok(end) } else { Err(self.gap(located)) }
+    }
+
+    fn hosts(&mut self, selector: &Selector) -> End {
+        let table = self.engine.table();
+        let routes = &table.approved_routes;
+        let scope = self.resolver.resolve(selector);
+        let mut routers = match *selector == Selector::Any {
+            true => routes.routers.clone(),
+            false => routes.routers_of(&routes.overlapping(&scope, table)),
+        };
+        if scope.is_internet || !scope.addresses.intersection(internet()).is_empty() {
+            routers.add(&routes.exit_nodes);
+        }
+        End { nodes: scope.matched_nodes(table), routers }
+    }
+
+    fn gap(&self, located: &LocatedSelector) -> Gap {
+        let names = &self.engine.document().names;
+        let text = format!("{:.80}", located.text);
+        match &located.selector {
+            Selector::Group(name) if names.groups.get(name).is_some_and(Vec::is_empty) => {
+                Gap::permanent(format!("{text} is empty, and is not requestable"))
+            }
+            Selector::IpSet(name) if names.ipsets.get(name).is_some_and(|set| set.is_empty()) => {
+                Gap::permanent(format!("{text} is empty"))
+            }
+            Selector::Auto(Autogroup::Shared) => Gap::permanent("nodes cannot be shared"),
+            Selector::Auto(Autogroup::Internet) => Gap::at_present("no exit node is approved"),
+            Selector::Service(_) => Gap::at_present(format!("there is no service {text}")),
+            Selector::IpSet(_) | Selector::Host(_) | Selector::Prefix(_) => {
+                Gap::at_present(format!("no node or approved route has an address in {text}"))
+            }
+            Selector::Any
+            | Selector::Auto(_)
+            | Selector::User(_)
+            | Selector::Domain(_)
+            | Selector::Group(_)
+            | Selector::Tag(_) => Gap::at_present(format!("{text} has no node")),
+        }
+    }
+}
