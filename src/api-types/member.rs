@@ -38,6 +38,29 @@ pub const LIST_REACHABLE: Endpoint<NoBody, Reachable> =
         .parameters(&[query("name", Text, "Filter by a part of the name.")])
         .expensive();
 
+pub const EXPLAIN_OWN: Endpoint<NoBody, OwnExplanation> =
+    Endpoint::v1(Get, "/me/explain", ReadOwn(None), "policy.explain")
+        .openapi("explainOwnConnection", "Explain why one of your nodes can or cannot connect")
+        .parameters(&[
+            query("src", Text, "Name or ID of one of your nodes.").required(),
+            query("dst", Text, "DNS name, service or address, with or without a port.").required(),
+            query("proto", Text, "IP protocol."),
+        ])
+        .expensive();
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct OwnExplanation {
+    /// True if the connection gets through.
+    pub allowed: bool,
+    /// The result and what to do, in full sentences.
+    pub text: String,
+    /// A group that you can request, and that would give you this access.
+    pub group: Option<String>,
+    /// Link to the form for that request.
+    pub request_url: Option<String>,
+}
+
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OwnNodes {

@@ -98,8 +98,10 @@ async function declareGroup(admin) {
 }
 
 async function request(member, approver) {
-  await member.goTo('Requests');
-  await member.click('Request group:prod');
+  await member.fill('To', 'db');
+  await member.click('Check');
+  await member.page.getByRole('link', { name: 'Request this access' }).click();
+  await member.see('The approver and the audit log get this text');
   await member.fill('Reason', 'Repair the index of orders');
   await member.fill('Time', '9h');
   await member.click('Request');

@@ -1,6 +1,7 @@
 //! Routes under `/me`. They tell a user nothing about other nodes that their own netmaps lack, so a
 //! foreign node gets the answer for one that does not exist.
 
+mod explain;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -38,6 +39,7 @@ pub(crate) fn routes() -> Routes {
         .serve(endpoints::EXPIRE_OWN_NODE, expire)
         .serve(endpoints::DELETE_OWN_NODE, delete)
         .serve(endpoints::LIST_REACHABLE, reachable)
+        .serve(endpoints::EXPLAIN_OWN, explain::explain)
 }
 
 async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<OwnNodes> {

@@ -11,6 +11,7 @@
 mod answer;
 mod delivery;
 mod names;
+mod own;
 mod remedy;
 mod report;
 mod steps;
@@ -21,6 +22,7 @@ use hydrascale_policy::explain::{
 };
 use hydrascale_types::Timestamp;
 
+pub use self::own::{OwnAnswer, explain_own};
 pub use self::remedy::{Problem, Remedy};
 pub use self::report::{
     Answer, EndReport, Explanation, PairReport, RouterReport, Stage, Step, Verdict,

@@ -76,6 +76,43 @@ async fn a_foreign_node_gets_the_answer_for_an_absent_one() {
 }
 
 #[tokio::test]
+async fn an_explanation_does_not_tell_a_hidden_destination_from_an_absent_one() {
+    let (tailnet, [ann, ..]) = start().await;
+    let mut answers = Vec::new();
+    for dst in ["absent", "db", "100.64.0.4", "100.64.0.99", "tag:wiki", "bob@", "svc:absent"] {
+        let answer = get(&tailnet, &ann, &format!("/me/explain?src=laptop&dst={dst}:80")).await;
+        answers.push(answer.to_string().replace(dst, "X"));
+    }
+    answers.dedup();
+    assert_eq!(answers.len(), 1, "{answers:?}");
+    for src in ["desk", "2", "absent"] {
+        assert_eq!(
+            status(&tailnet, &ann, &format!("GET /me/explain?src={src}&dst=wiki")).await,
+            404
+        );
+    }
+}
+
+#[tokio::test]
+async fn an_explanation_links_to_a_request_only_if_that_would_open_the_connection() {
+    let (tailnet, [ann, bob, _]) = start().await;
+    let body = json!({"requesters": ["ann@"], "maxDurationMs": 60_000});
+    for group in ["group:leads", "group:prod"] {
+        tailnet.ok("PUT", &format!("/access/group/{group}"), body.clone()).await;
+    }
+    let answer = get(&tailnet, &ann, "/me/explain?src=laptop&dst=db:5432").await;
+    let url = answer["requestUrl"].as_str().unwrap();
+    assert!(url.ends_with("/console#/access?request=group:prod"), "{url}");
+    for (key, query) in [(&ann, "src=laptop&dst=db:22"), (&bob, "src=desk&dst=db:5432")] {
+        assert_eq!(get(&tailnet, key, &format!("/me/explain?{query}")).await["group"], Value::Null);
+    }
+    assert_eq!(
+        get(&tailnet, &ann, "/me/explain?src=laptop&dst=wiki:443").await["text"],
+        "laptop cannot connect to wiki on port 443. You have access, but your device is offline."
+    );
+}
+
+#[tokio::test]
 async fn a_member_changes_own_nodes_until_the_page_is_turned_off() {
     let (tailnet, [ann, bob, _]) = start().await;
     assert_eq!(status(&tailnet, &ann, "POST /me/node/1/rename/work").await, 200);

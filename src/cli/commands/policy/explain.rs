@@ -3,7 +3,9 @@
 use std::fmt::{Debug, Write as _};
 
 use clap::Args;
+use hydrascale_api_types::member::EXPLAIN_OWN;
 use hydrascale_api_types::policy::{EXPLAIN_POLICY, ExplainResponse};
+use hydrascale_api_types::session::GET_SESSION;
 use hydrascale_netmap::explain::{Answer, EndReport, Explanation, Verdict};
 use hydrascale_policy::explain::RuleReport;
 
@@ -28,6 +30,12 @@ pub struct ExplainArgs {
 }
 
 pub(super) async fn run(args: ExplainArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let session = context.api()?.call(GET_SESSION.call([])).await?;
+    let reads_policy =
+        |scope: &String| matches!(scope.trim_end_matches(":read"), "all" | "policy_file");
+    if session.is_person && !session.permissions.iter().any(reads_policy) {
+        return run_as_member(args, context).await;
+    }
     let call = EXPLAIN_POLICY
         .call([])
         .query("src", args.src)
@@ -35,6 +43,20 @@ pub(super) async fn run(args: ExplainArgs, context: &mut Context<'_, '_>) -> any
         .optional_query("proto", args.proto);
     let ExplainResponse(explained) = context.api()?.call(call).await?;
     context.out.result(text(&explained, args.verbose).trim_end(), &explained)
+}
+
+async fn run_as_member(args: ExplainArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let call = EXPLAIN_OWN
+        .call([])
+        .query("src", args.src)
+        .query("dst", args.dst)
+        .optional_query("proto", args.proto);
+    let answer = context.api()?.call(call).await?;
+    let request = answer.group.as_ref().zip(answer.request_url.as_ref());
+    let link = or_empty(request.map(|(group, url)| {
+        format!("\nRequest {group} with `hydrascale access request`, or at {url}")
+    }));
+    context.out.result(&format!("{}{link}", answer.text), &answer)
 }
 
 /// Formats the explanation as text.

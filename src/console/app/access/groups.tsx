@@ -1,13 +1,15 @@
 // Groups for which users can ask.
 
 import { Pencil, Trash2, UserPlus } from 'lucide-preact';
+import { useEffect } from 'preact/hooks';
 import { ApiError, path } from '../api';
-import { DialogButton, type Field, type Values, dialogItem, showWarnings } from '../form';
+import { DialogButton, type Field, type Values, dialogItem, openDialog, showWarnings } from '../form';
 import { chips } from '../keys/tables';
 import { can, change } from '../live';
 import { Menu } from '../menu';
 import type { AccessRequest, RequestableGroup as Group } from '../openapi';
 import { blame, durationIn, userField } from '../pickers';
+import { parameter, setParameters } from '../route';
 import { Table } from '../table';
 import { shortDuration, words } from '../text';
 import type { User } from '../types';
@@ -18,6 +20,12 @@ const DEFAULT_MS = 3_600_000;
 
 export function RequestableGroups({ groups }: { groups: Group[] }) {
   const users = (can('policy_file') && readUsers().data?.users) || [];
+  const linked = groups.find((group) => group.canRequest && group.name === parameter('request'));
+  useEffect(() => {
+    if (!linked) return;
+    setParameters({ request: '' });
+    openDialog(request(linked));
+  }, [linked?.name]);
   const columns = {
     Group: (group: Group) => [<Chip text={group.name} />, <small>{group.description}</small>],
     'Longest time': (group: Group) => shortDuration(group.maxDurationMs),

@@ -1,6 +1,7 @@
 // Nodes of the user who has signed in, and what they can reach.
 
 import { LogOut, MonitorSmartphone, Pencil, Plus, Trash2 } from 'lucide-preact';
+import { OwnQuestion } from '../access/own_question';
 import { path } from '../api';
 import { type Values, dialogItem, openDialog } from '../form';
 import { change, read } from '../live';
@@ -37,6 +38,7 @@ const DESTINATION_COLUMNS = {
 };
 
 export function OwnNodes() {
+  const own = read<ListOwnNodesResponse>('/v1/me/node');
   const add = (
     <Button
       kind="primary"
@@ -65,8 +67,9 @@ export function OwnNodes() {
   );
   return (
     <Page title="My nodes" summary="The computers and phones on which you have logged in." actions={add}>
-      <Loaded from={read<ListOwnNodesResponse>('/v1/me/node')} show={show} />
+      <Loaded from={own} show={show} />
       <Reachable />
+      {own.data && own.data.nodes.length > 0 && <OwnQuestion nodes={own.data.nodes} />}
     </Page>
   );
 }

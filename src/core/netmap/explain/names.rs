@@ -19,19 +19,20 @@ pub(super) fn resolve(
         return known;
     }
     let mut ends = Vec::new();
-    for target in search(context, &normal_domain(name)) {
+    for target in search(context, name) {
         ends.extend(rulebook.resolve(&target)?);
     }
     if ends.is_empty() { known } else { Ok(ends) }
 }
 
 /// Returns the targets of a name as it is, or else below the first search domain that has it.
-fn search(context: NodeContext<'_>, name: &str) -> BTreeSet<String> {
+pub(super) fn search(context: NodeContext<'_>, text: &str) -> BTreeSet<String> {
+    let name = normal_domain(text);
     let config = &context.config.dns;
     let settings = DnsSettings::of(config, &context.input.state);
     let domains = std::iter::once(&config.base_domain).chain(settings.search_domains.iter());
     let longer = domains.map(|domain| format!("{name}.{}", normal_domain(domain)));
-    let names = std::iter::once(name.to_owned()).chain(longer);
+    let names = std::iter::once(name.clone()).chain(longer);
     let mut found = names.map(|name| targets(context, &name));
     found.find(|matches| !matches.is_empty()).unwrap_or_default()
 }
