@@ -54,6 +54,12 @@ fn problem(
     } else if left_ms <= 0 && !has_backlog(&operation.after, operation.now) {
         return Some("outlasts its time");
     }
+    if let Op::DecideAccess(op) = operation.op
+        && op.id == request.id
+        && op.duration_ms.is_some_and(|ms| left_ms.unsigned_abs() > ms)
+    {
+        return Some("is longer than was decided");
+    }
     let old = operation.before.access_request(request.id).map(|(_, old)| old);
     if let Some(old) = old.filter(|old| is_active(old)) {
         let had_ms = old.until_ms.saturating_sub(operation.earlier.unix_ms());

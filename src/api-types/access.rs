@@ -85,6 +85,24 @@ pub const REVOKE_ACCESS: Endpoint<NoBody, AccessRequestJson, 1> =
         .openapi("endAccess", "Withdraw a request, or revoke its access now")
         .parameters(&[REQUEST_ID]);
 
+// A route of its own, because 0.1.0 would ignore a body and approve the full time.
+pub const APPROVE_ACCESS_FOR: Endpoint<ShorterTime, AccessRequestJson, 1> = Endpoint::v1(
+    Post,
+    "/access/request/{id}/approve-for",
+    WriteOwn(Some(Policy)),
+    "access.approve",
+)
+.openapi("approveAccessFor", "Approve a request for less than the requested time")
+.parameters(&[REQUEST_ID])
+.validated_field("body");
+
+pub const SHORTEN_ACCESS: Endpoint<ShorterTime, AccessRequestJson, 1> =
+    Endpoint::v1(Post, "/access/request/{id}/shorten", WriteOwn(Some(Policy)), "access.shorten")
+        .sentence("shortened", "shorten the access of %")
+        .openapi("shortenAccess", "Make access expire earlier")
+        .parameters(&[REQUEST_ID])
+        .validated_field("body");
+
 pub const GRANT_ACCESS: Endpoint<NewGrant, AccessRequestJson> =
     Endpoint::v1(Post, "/access/grant", Write(Policy), "access.grant")
         .sentence("gave", "give access to %")
@@ -142,6 +160,13 @@ pub struct NewGrant {
     pub user: IdText,
     pub group: String,
     pub reason: String,
+    pub duration_ms: u64,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ShorterTime {
+    /// Time that remains from now on, or from the approval of a request that still waits.
     pub duration_ms: u64,
 }
 

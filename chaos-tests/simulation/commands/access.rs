@@ -55,7 +55,8 @@ impl Draw<'_> {
             ),
         };
         let matched = Some(self.matched_selectors());
-        Ok(v1::DecideAccess { id, state, matched })
+        let duration_ms = self.maybe(25, || self.one_of([0, 1000, 1000, 5000, 3_600_000]));
+        Ok(v1::DecideAccess { id, state, matched, duration_ms })
     }
 
     pub(super) fn grant_access(&self) -> Drawn<v1::GrantAccess> {

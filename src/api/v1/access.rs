@@ -13,6 +13,7 @@ use std::time::Duration;
 use hydrascale_api_types::NoBody;
 use hydrascale_api_types::access::{
     self as endpoints, AccessRequestJson, AccessRequests, NewGrant, NewRequest, RequestState,
+    ShorterTime,
 };
 use hydrascale_policy::Permissions;
 use hydrascale_proto::state::v1::{
@@ -43,6 +44,8 @@ pub(crate) fn routes() -> Routes {
         .serve(endpoints::APPROVE_ACCESS, decide::<{ AccessState::Active as i32 }>)
         .serve(endpoints::DENY_ACCESS, decide::<{ AccessState::Denied as i32 }>)
         .serve(endpoints::REVOKE_ACCESS, decide::<{ AccessState::Ended as i32 }>)
+        .serve(endpoints::APPROVE_ACCESS_FOR, shorten::<{ AccessState::Active as i32 }>)
+        .serve(endpoints::SHORTEN_ACCESS, shorten::<{ AccessState::Ended as i32 }>)
         .serve(endpoints::GRANT_ACCESS, grant)
 }
 
@@ -166,20 +169,38 @@ async fn request(mut call: Call, _: Path<0>, body: NewRequest) -> ApiResult<Acce
 }
 
 async fn decide<const NEXT: i32>(
-    mut call: Call,
+    call: Call,
     [id]: Path<1>,
     _: NoBody,
 ) -> ApiResult<AccessRequestJson> {
+    propose_decision(call, &id, NEXT, None).await
+}
+
+async fn shorten<const NEXT: i32>(
+    call: Call,
+    [id]: Path<1>,
+    body: ShorterTime,
+) -> ApiResult<AccessRequestJson> {
+    propose_decision(call, &id, NEXT, Some(body.duration_ms)).await
+}
+
+async fn propose_decision(
+    mut call: Call,
+    id: &str,
+    next: i32,
+    duration_ms: Option<u64>,
+) -> ApiResult<AccessRequestJson> {
     let state = call.state_for([Part::USERS, Part::SETTINGS]);
-    let id = parse_id(&id, "path.requestId")?;
+    let id = parse_id(id, "path.requestId")?;
     let found = state.access_request(id);
     if let Some((user, request)) = found {
-        call.set_target(audit_target(user, &request.group, request.duration_ms, &request.reason));
+        let decided_ms = duration_ms.unwrap_or(request.duration_ms);
+        call.set_target(audit_target(user, &request.group, decided_ms, &request.reason));
     }
     let group = found.map_or("", |(_, request)| &request.group);
     let view = View::new(&call, &state).await?;
     let matched = view.selectors(group, found.map(|(user, _)| user));
-    let op = DecideAccess { id, state: NEXT, matched };
+    let op = DecideAccess { id, state: next, matched, duration_ms };
     call.propose(op).await?;
     respond(&call, id).await
 }

@@ -8,9 +8,9 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
 use hydrascale_api_types::access::{
-    APPROVE_ACCESS, AccessRequestJson, DENY_ACCESS, GET_ACCESS_REQUEST, GRANT_ACCESS,
-    LIST_ACCESS_REQUESTS, LIST_REQUESTABLE_GROUPS, NewGrant, NewRequest, REQUEST_ACCESS,
-    REVOKE_ACCESS, RequestState,
+    APPROVE_ACCESS, APPROVE_ACCESS_FOR, AccessRequestJson, DENY_ACCESS, GET_ACCESS_REQUEST,
+    GRANT_ACCESS, LIST_ACCESS_REQUESTS, LIST_REQUESTABLE_GROUPS, NewGrant, NewRequest,
+    REQUEST_ACCESS, REVOKE_ACCESS, RequestState, SHORTEN_ACCESS, ShorterTime,
 };
 use hydrascale_config::parse_prometheus_duration;
 
@@ -47,7 +47,23 @@ pub enum AccessCommand {
         all: bool,
     },
     /// Approve the request of another user
-    Approve(Selection),
+    Approve {
+        /// Request to approve.
+        #[command(flatten)]
+        which: Selection,
+        /// Approve a shorter time, such as 30m [default: the requested time]
+        #[arg(long = "for", value_name = "DURATION", value_parser = parse_prometheus_duration)]
+        duration: Option<Duration>,
+    },
+    /// Make running access expire earlier
+    Shorten {
+        /// Request whose access is running.
+        #[command(flatten)]
+        which: Selection,
+        /// Time that remains from now on, such as 15m
+        #[arg(long, value_name = "DURATION", value_parser = parse_prometheus_duration)]
+        to: Duration,
+    },
     /// Deny a request
     Deny(Selection),
     /// Revoke access now, or withdraw a request
@@ -135,7 +151,14 @@ pub async fn run(command: AccessCommand, context: &mut Context<'_, '_>) -> anyho
         AccessCommand::Report(args) => return args.run(context).await,
         AccessCommand::List { all } => return list(all, context).await,
         AccessCommand::Request { terms, wait } => return request(terms, wait, context).await,
-        AccessCommand::Approve(which) => return approve(&which, context).await,
+        AccessCommand::Approve { which, duration } => {
+            return approve(&which, duration, context).await;
+        }
+        AccessCommand::Shorten { which, to } => {
+            let id = which.find(api, &[Active]).await?.id;
+            let body = ShorterTime { duration_ms: time::lifetime_ms(to) };
+            api.send(SHORTEN_ACCESS.call([&id]), &body).await?
+        }
         AccessCommand::Deny(which) => {
             let id = which.find(api, &[Waiting]).await?.id;
             api.call(DENY_ACCESS.call([&id])).await?
@@ -176,16 +199,28 @@ async fn request(terms: Terms, wait: bool, context: &mut Context<'_, '_>) -> any
     context.out.result(&outcome(&request), &request)
 }
 
-async fn approve(which: &Selection, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+async fn approve(
+    which: &Selection,
+    duration: Option<Duration>,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
     let id = which.find(context.api()?, &[RequestState::Waiting]).await?.id;
-    let request = context.api()?.call(GET_ACCESS_REQUEST.call([&id])).await?;
+    let mut request = context.api()?.call(GET_ACCESS_REQUEST.call([&id])).await?;
+    let shorter_ms = duration.map(time::lifetime_ms);
+    request.duration_ms = shorter_ms.unwrap_or(request.duration_ms);
     context.warn(&request.warnings);
     let question = format!("Approve {}, with the reason {:?}?", describe(&request), request.reason);
     // The server refuses an own request, which needs no question.
     if request.can_decide && !context.confirm(&question, "Request not approved")? {
         return Ok(());
     }
-    let request = context.api()?.call(APPROVE_ACCESS.call([&id])).await?;
+    let api = context.api()?;
+    let request = match shorter_ms {
+        Some(duration_ms) => {
+            api.send(APPROVE_ACCESS_FOR.call([&id]), &ShorterTime { duration_ms }).await?
+        }
+        None => api.call(APPROVE_ACCESS.call([&id])).await?,
+    };
     context.out.result(&outcome(&request), &request)
 }
 

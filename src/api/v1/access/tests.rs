@@ -59,6 +59,19 @@ async fn a_report_names_the_approver_and_the_possible_requesters() {
 }
 
 #[tokio::test]
+async fn only_an_approver_can_approve_a_shorter_time() {
+    let (tailnet, [ann, bob, carol]) = with_group().await;
+    tailnet.cluster.finalize_upgrade().await.unwrap();
+    ask(&tailnet, &ann, "group:prod").await;
+    for (key, expected) in [(&carol, 404), (&ann, 403), (&bob, 200)] {
+        let body = json!({"durationMs": 9000});
+        let answer = call(&tailnet, key, "POST /access/request/1/approve-for", body).await;
+        assert_eq!(answer.0, expected, "{}", answer.1);
+    }
+    assert_eq!(get(&tailnet, &ann, "/access/request/1").await["durationMs"], 9000);
+}
+
+#[tokio::test]
 async fn nobody_approves_their_own_request() {
     let (tailnet, [_, bob, _]) = with_group().await;
     tailnet.ok("POST", "/user/2/role/admin", json!({})).await;

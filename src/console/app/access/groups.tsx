@@ -70,10 +70,11 @@ const termsOf = (group: Group, values: Values) => ({
   durationMs: durationIn(values, 'time'),
 });
 
-const blameTime = blame(({ message }) => message.startsWith('the time') && 'time');
+export const blameTime = blame(({ message }) => message.startsWith('the time') && 'time');
 
 const request = (group: Group) => ({
   title: `Request ${group.name}`,
+  submit: 'Request',
   fields: termsFields(group),
   action: (values: Values) => change('POST /v1/access/request', termsOf(group, values)).catch(blameTime),
 });

@@ -1,14 +1,15 @@
 // Requests for access, and the decisions about them.
 
-import type { ComponentChildren } from 'preact';
 import { path } from '../api';
-import { DialogButton } from '../form';
+import { DialogButton, type DialogProps, type Values } from '../form';
 import { can, change, live, read } from '../live';
 import type { AccessRequest as Request, ListAccessRequestsResponse } from '../openapi';
+import { durationIn } from '../pickers';
 import { useRedraw } from '../redraw';
 import { Table } from '../table';
 import { shortDuration } from '../text';
 import { Chip, Facts, Loaded, Notice, Status, Time, type Tone } from '../ui';
+import { blameTime } from './groups';
 
 const STATES: Record<Request['state'], [Tone, string]> = {
   waiting: ['warn', 'Waiting'],
@@ -51,23 +52,36 @@ export const Requests = ({ requests, empty }: { requests: Request[]; empty: stri
 
 function actions(request: Request) {
   const { id, user, group, state, isOwn, canDecide } = request;
-  const button = (label: string, verb: string, content: ComponentChildren) => {
-    const isDestructive = verb !== 'approve';
-    const action = () => change(path`POST /v1/access/request/${id}/${verb}`);
-    return (
-      <DialogButton
-        kind={isDestructive ? 'destructive' : undefined}
-        about={`${group} for ${user}`}
-        dialog={() => ({ title: `${label} ${group} for ${user}`, content, isDestructive, action })}
-      >
-        {label}
-      </DialogButton>
-    );
+  const button = (label: string, dialog: Omit<DialogProps, 'title'>) => (
+    <DialogButton
+      kind={dialog.isDestructive ? 'destructive' : undefined}
+      about={`${group} for ${user}`}
+      dialog={() => ({ title: `${label} ${group} for ${user}`, ...dialog })}
+    >
+      {label}
+    </DialogButton>
+  );
+  const send = (verb: string) => change(path`POST /v1/access/request/${id}/${verb}`);
+  const sendTime = (verb: string, values: Values) =>
+    change(path`POST /v1/access/request/${id}/${verb}`, { durationMs: durationIn(values, 'time') }).catch(blameTime);
+  const content = <Details id={id} />;
+  const requested = shortDuration(request.durationMs);
+  const approve = {
+    content,
+    fields: [{ name: 'time', label: 'Approve for', value: requested, hint: 'You can shorten the requested time.' }],
+    action: (values: Values) => (values.time === requested ? send('approve') : sendTime('approve-for', values)),
   };
-  const details = <Details id={id} />;
-  if (needsDecision(request)) return [button('Approve', 'approve', details), ' ', button('Deny', 'deny', null)];
-  if (state === 'waiting') return isOwn && button('Withdraw', 'end', null);
-  return state === 'active' && (isOwn || canDecide) && button('Revoke', 'end', details);
+  const shorten = {
+    content,
+    fields: [{ name: 'time', label: 'Remaining time', hint: 'From now on, such as 15m.' }],
+    action: (values: Values) => sendTime('shorten', values),
+  };
+  const deny = { isDestructive: true, action: () => send('deny') };
+  const end = { isDestructive: true, action: () => send('end') };
+  if (needsDecision(request)) return [button('Approve', approve), ' ', button('Deny', deny)];
+  if (state === 'waiting') return isOwn && button('Withdraw', end);
+  if (state !== 'active' || !(isOwn || canDecide)) return false;
+  return [button('Shorten', shorten), ' ', button('Revoke', { ...end, content })];
 }
 
 function Details({ id }: { id: string }) {

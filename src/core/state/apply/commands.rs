@@ -103,7 +103,7 @@ commands! {
     PutRequestableGroup    => put_requestable_group,    MIN, Tailnet, Ready, Write(Policy), Admin, Own;
     DeleteRequestableGroup => delete_requestable_group, MIN, Tailnet, Ready, Write(Policy), Revocation, Own;
     RequestAccess          => request_access,           MIN, Tailnet, Ready, NoScope,       Admin, Own;
-    DecideAccess           => decide_access,            MIN, Tailnet, Ready, NoScope,       by(access_queue), Own;
+    DecideAccess           => decide_access, by(access_level), Tailnet, Ready, NoScope,       by(access_queue), Own;
     GrantAccess            => grant_access,             MIN, Tailnet, Ready, Write(Policy), Admin, Own;
 
     // Credentials. The caller needs the scope of each credential that the command touches.
@@ -284,6 +284,10 @@ fn scim_user_queue(op: &v1::PutScimUser) -> Queue {
     } else {
         Admin
     }
+}
+
+const fn access_level(op: &v1::DecideAccess) -> u32 {
+    if op.duration_ms.is_some() { LEVEL_0_2 } else { MIN }
 }
 
 fn access_queue(op: &v1::DecideAccess) -> Queue {

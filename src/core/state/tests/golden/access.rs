@@ -25,7 +25,7 @@ pub(super) fn scenario() -> Tailnet {
         let id = done_id(&net.ok(op::with_caller(Credential::UserId(1), request)));
         let state = state.into();
         let matched = matched.clone();
-        net.ok(v1::DecideAccess { id, state, matched });
+        net.ok(v1::DecideAccess { id, state, matched, duration_ms: None });
     }
     net.tick_after(10_000);
     net.ok(op::grant_access(1, "group:prod", 60_000));

@@ -64,6 +64,15 @@ impl Txn<'_> {
     pub(crate) fn decide_access(&mut self, op: &DecideAccess) -> OpResult {
         let matched = self.current(op.matched.as_ref())?;
         let (mut user, request, group) = self.request_to_decide(op, matched)?;
+        if let Some(duration_ms) = op.duration_ms.filter(|_| is_open(&request)) {
+            for stored in user.access.iter_mut().filter(|other| other.id == op.id) {
+                shorten(stored, duration_ms, self.now())?;
+            }
+            if op.state() == AccessState::Ended {
+                self.put_user_row(user);
+                return Ok(done(op.id));
+            }
+        }
         match (request.state(), op.state()) {
             (AccessState::Waiting, AccessState::Active) => {
                 if !is_listed(&group.requesters, &matched.of_requester) {
@@ -223,6 +232,21 @@ impl Txn<'_> {
             self.put_user_row(user);
         }
     }
+}
+
+/// Lowers the time that an open request has left. That of a waiting one runs from its approval.
+fn shorten(request: &mut AccessRequest, duration_ms: u64, now: Timestamp) -> Result<(), Refusal> {
+    let is_active = request.state() == AccessState::Active;
+    let left_ms = match is_active {
+        true => u64::try_from(request.until_ms.saturating_sub(now.unix_ms())).unwrap_or(0),
+        false => request.duration_ms,
+    };
+    check_duration(duration_ms, Duration::from_millis(left_ms))?;
+    request.duration_ms = request.duration_ms.saturating_sub(left_ms).saturating_add(duration_ms);
+    if is_active {
+        request.until_ms = now.saturating_add(Duration::from_millis(duration_ms)).unix_ms();
+    }
+    Ok(())
 }
 
 #[cfg(test)]

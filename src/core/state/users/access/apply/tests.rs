@@ -35,7 +35,7 @@ fn ask(user: u64, group: &str, duration_ms: u64) -> Op {
 }
 
 fn decision(id: u64, state: AccessState, selectors: &[&str]) -> v1::DecideAccess {
-    v1::DecideAccess { id, state: state.into(), matched: matched(selectors) }
+    v1::DecideAccess { id, state: state.into(), matched: matched(selectors), duration_ms: None }
 }
 
 fn decide_as_lead(user: u64, id: u64, state: AccessState) -> Op {
@@ -73,6 +73,27 @@ fn ending_an_access_keeps_its_approver() {
     net.ok(op::with_caller(Credential::UserId(ALICE), decision(id, AccessState::Ended, &[])));
     let (_, request) = net.state.access_request(id).unwrap();
     assert_eq!([&request.decided_by, &request.ended_by], ["bob", "alice"]);
+}
+
+#[test]
+fn an_approver_can_shorten_access_but_not_prolong_it() {
+    let mut net = start();
+    let id = done_id(&net.ok(ask(ALICE, PROD, 60_000)));
+    let limit = |state, ms| {
+        let decide =
+            v1::DecideAccess { duration_ms: Some(ms), ..decision(id, state, &["group:leads"]) };
+        op::with_caller(Credential::UserId(BOB), decide)
+    };
+    assert_eq!(refusal(&net.apply(limit(AccessState::Active, 60_001))).0, RefusalCode::Invalid);
+    net.ok(limit(AccessState::Active, 30_000));
+    net.tick_after(10_000);
+    assert_eq!(refusal(&net.apply(limit(AccessState::Ended, 20_001))).0, RefusalCode::Invalid);
+    net.ok(limit(AccessState::Ended, 5000));
+    net.tick_after(4999);
+    assert!(has_access(&net));
+    net.tick_after(1);
+    assert!(!has_access(&net));
+    assert_eq!(refusal(&net.apply(limit(AccessState::Ended, 5000))).0, RefusalCode::Precondition);
 }
 
 #[test]
