@@ -63,7 +63,10 @@ pub const REQUEST_ACCESS: Endpoint<NewRequest, AccessRequestJson> =
 
 pub const GET_ACCESS_REQUEST: Endpoint<NoBody, AccessRequestJson, 1> =
     Endpoint::v1(Get, "/access/request/{id}", ReadOwn(Some(Policy)), "access.get")
-        .openapi("getAccessRequest", "Show a request, and if connections can outlast it")
+        .openapi(
+            "getAccessRequest",
+            "Show a request, what it opens, and if connections can outlast it",
+        )
         .parameters(&[REQUEST_ID])
         .expensive();
 
@@ -213,6 +216,9 @@ pub struct AccessRequestJson {
     pub is_own: bool,
     /// True if the caller can approve or deny it, and revoke its access.
     pub can_decide: bool,
+    /// What the group opens, one destination per line. Only when an approver reads a single request.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub opens: Vec<String>,
     /// Only for who can decide, and not in lists.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

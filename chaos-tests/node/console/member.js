@@ -118,6 +118,7 @@ async function request(member, approver) {
 async function useAccess(member, approver) {
   await approver.click('Approve group:prod for dave@example.com');
   await approver.see('10s from the approval');
+  await approver.see('hosts db');
   await approver.seeNo('can last');
   await approver.confirm('Approve');
   await ask({ connect: ['laptop', 'db'] });

@@ -2,6 +2,7 @@
 //! approvers that match its users.
 
 mod groups;
+mod opens;
 mod report;
 #[cfg(test)]
 mod tests;
@@ -109,6 +110,7 @@ impl<'a> View<'a> {
             decided_by: request.decided_by.clone(),
             ended_by: request.ended_by.clone(),
             warnings: Vec::new(),
+            opens: Vec::new(),
             state,
             until,
             is_own,
@@ -133,7 +135,14 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<AccessRequests> {
 }
 
 async fn get(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<AccessRequestJson> {
-    respond(&call, parse_id(&id, "path.requestId")?).await
+    let mut json = respond(&call, parse_id(&id, "path.requestId")?).await?;
+    if json.can_decide {
+        let input = call.netmap_input().await?;
+        let group = json.group.clone();
+        let now = call.now();
+        json.opens = run_blocking(move || opens::lines(&input, &group, now)).await?;
+    }
+    Ok(json)
 }
 
 async fn respond(call: &Call, id: u64) -> ApiResult<AccessRequestJson> {

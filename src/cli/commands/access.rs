@@ -208,6 +208,9 @@ async fn approve(
     let mut request = context.api()?.call(GET_ACCESS_REQUEST.call([&id])).await?;
     let shorter_ms = duration.map(time::lifetime_ms);
     request.duration_ms = shorter_ms.unwrap_or(request.duration_ms);
+    for line in &request.opens {
+        context.out.hint(&format!("{} opens {line}", request.group));
+    }
     context.warn(&request.warnings);
     let question = format!("Approve {}, with the reason {:?}?", describe(&request), request.reason);
     // The server refuses an own request, which needs no question.

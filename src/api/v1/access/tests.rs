@@ -59,6 +59,15 @@ async fn a_report_names_the_approver_and_the_possible_requesters() {
 }
 
 #[tokio::test]
+async fn the_approver_sees_what_a_group_opens_but_the_requester_does_not() {
+    let (tailnet, [ann, bob, _]) = with_group().await;
+    ask(&tailnet, &ann, "group:prod").await;
+    let shown = get(&tailnet, &bob, "/access/request/1").await;
+    assert_eq!(shown["opens"], json!(["tag:db (hosts db; ports 5432)"]));
+    assert!(get(&tailnet, &ann, "/access/request/1").await.get("opens").is_none());
+}
+
+#[tokio::test]
 async fn only_an_approver_can_approve_a_shorter_time() {
     let (tailnet, [ann, bob, carol]) = with_group().await;
     tailnet.cluster.finalize_upgrade().await.unwrap();

@@ -86,9 +86,10 @@ function actions(request: Request) {
 
 function Details({ id }: { id: string }) {
   useRedraw();
-  const show = ({ reason, durationMs, warnings = [] }: Request) => (
+  const show = ({ reason, durationMs, opens, warnings = [] }: Request) => (
     <>
       <Facts facts={{ Reason: reason, Time: `${shortDuration(durationMs)} from the approval` }} />
+      {opens && <Facts facts={{ Opens: opens.map((line) => <div>{line}</div>) }} />}
       {warnings.map((text) => (
         <Notice tone="warn">{text}.</Notice>
       ))}
