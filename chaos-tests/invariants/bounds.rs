@@ -68,8 +68,10 @@ fn rows_max(state: &State, table: &str) -> usize {
         "ssh_approvals" => 4096,
         "dns_challenges" | "funnel_records" => 16_384,
         "refused_clients" | "policy_references" | "running_time" => 1,
-        "reservations" => 10_000,
+        "reservations" | "stolen_nodes" => 10_000,
         "restore" => 1,
+        // 64 MiB, and each row counts at least 512 bytes.
+        "journal" => 131_072,
         // They are limited in bytes, and deleted with their restore.
         "restore_parts" => state.restore_in_progress().map_or(0, |_| usize::MAX),
         // Each row belongs to an entity or to one of its creators, which `creators.rs` checks.

@@ -47,7 +47,9 @@ pub(crate) fn check_rows(state: &State, found: &mut Vec<Violation>) {
         let is_sound =
             !ancestors.contains(entity) && ancestors.iter().all(|ancestor| rows.contains(ancestor));
         require!(found, References, is_sound, "the creators of {entity} have no start");
-        let exists = entity.parse().is_ok_and(|parsed| state.name_of(&parsed).is_some());
+        let exists = entity
+            .parse()
+            .is_ok_and(|parsed| state.name_of(&parsed).is_some() || state.is_restorable(&parsed));
         let is_needed = exists || parents.contains(entity);
         require!(found, Bounded, is_needed, "the row of the deleted {entity} stays");
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use hydrascale_proto::state::v1::EventKind::{self, *};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AccessState, EventRow, WebhookRow};
-use hydrascale_state::{Node, State, event_name};
+use hydrascale_state::{Node, Service, State, event_name};
 use hydrascale_types::Timestamp;
 
 use crate::Invariant::Events;
@@ -130,12 +130,15 @@ fn service_events(operation: &Operation<'_>) -> Vec<Event> {
     let mut events: Vec<Event> = deleted.map(|_| (ServiceDeleted, 0)).collect();
     for new in after.iter() {
         let old = before.get(&new.name);
-        let is_put = matches!(operation.op, Op::PutService(_)) && old != Some(new);
+        let is_redefined = old.is_some_and(|old| {
+            Service { decisions: new.decisions.clone(), ..Service::clone(old) } != **new
+        });
+        let is_put = matches!(operation.op, Op::PutService(_) | Op::Undo(_)) && is_redefined;
         let kinds = [(ServiceCreated, old.is_none()), (ServiceUpdated, old.is_some() && is_put)];
         events.extend(occurred(0, kinds));
         for node in operation.after.nodes() {
             let decision = new.decisions.get(&node.id);
-            let is_decided = decision != old.and_then(|old| old.decisions.get(&node.id));
+            let is_decided = old.is_some_and(|old| decision != old.decisions.get(&node.id));
             let [advertised, advertises] =
                 [before, after].map(|services| services.advertised(node.id, &new.name).is_some());
             let kinds = [

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::State;
-use hydrascale_types::ReplicaId;
+use hydrascale_types::{NodeId, ReplicaId, UserId};
 
 use crate::Invariant::Unique;
 use crate::Violation;
@@ -22,6 +23,12 @@ const KINDS: [(&str, List); 6] = [
     ("policy version", |state| state.policy_versions().map(|row| row.version).collect()),
 ];
 
+fn is_restored(operation: &Operation<'_>, kind: &str, id: u64) -> bool {
+    matches!(operation.op, Op::Undo(_))
+        && (kind == "node" && operation.before.deleted_node(NodeId(id)).is_some()
+            || kind == "user" && operation.before.deleted_user(UserId(id)).is_some())
+}
+
 /// IDs that a log has assigned.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ids {
@@ -38,7 +45,7 @@ impl Ids {
                 require!(
                     found,
                     Unique,
-                    id > greatest,
+                    id > greatest || is_restored(operation, kind, *id),
                     "a new {kind} has the ID {id}, but {greatest} was assigned before"
                 );
             }
@@ -54,7 +61,6 @@ impl Ids {
 #[cfg(test)]
 mod tests {
     use hydrascale_proto::state::v1::DestroyUser;
-    use hydrascale_proto::state::v1::command::Op;
     use hydrascale_state::testing::op;
 
     use super::*;

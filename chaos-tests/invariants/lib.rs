@@ -27,6 +27,7 @@ mod rows;
 mod running_time;
 mod settings;
 mod state;
+mod undo;
 mod violation;
 mod work;
 

@@ -9,6 +9,7 @@ use crate::absence::Absences;
 use crate::credentials::Credentials;
 use crate::ephemeral::EphemeralNodes;
 use crate::ids::Ids;
+use crate::undo::DeletedNodes;
 use crate::violation::require;
 use crate::work::RevokedNodes;
 use crate::{
@@ -38,6 +39,7 @@ pub struct Monitor {
     ids: Ids,
     absences: Absences,
     ephemeral: EphemeralNodes,
+    deleted: DeletedNodes,
     revoked: RevokedNodes,
     /// Time after the previous command.
     now: Option<Timestamp>,
@@ -80,6 +82,7 @@ impl Monitor {
                 work::check_progress(operation, &mut found);
             }
             self.revoked.observe(operation, &mut found);
+            self.deleted.observe(operation, &mut found);
             self.absences.observe(operation, &mut found);
             self.ephemeral.observe(operation, step.ctx.level, &mut found);
             // Most commands find no deadline due.

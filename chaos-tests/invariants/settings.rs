@@ -20,6 +20,7 @@ pub(crate) fn check(operation: &Operation<'_>, found: &mut Vec<Violation>) {
         Op::ChangeSettings(_)
             | Op::OverrideSettings(_)
             | Op::SetDeviceApproval(_)
+            | Op::Undo(_)
             | Op::UpdateSettings(_)
     ) {
         require!(found, Settings, old == new, "{} has changed the settings", op.name());

@@ -74,6 +74,11 @@ pub const JOBS: &[Job] = &[
         ..Job::new("trim_audit", Duration::from_secs(30), retention::trim_audit)
     },
     Job {
+        covers_idle: true,
+        rounds_max: 100,
+        ..Job::new("trim_journal", Duration::from_mins(10), retention::trim_journal)
+    },
+    Job {
         trigger: Some(|change| change.policy),
         blocks: true,
         ..Job::new("policy_references", Duration::from_mins(10), policy::store_references)

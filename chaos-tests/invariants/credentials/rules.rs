@@ -200,6 +200,7 @@ fn ended_access(operation: &Operation<'_>) -> Vec<Credential> {
     };
     match operation.op {
         Op::DeleteNode(op) => key_of(op.node_id),
+        Op::DeleteStolenNode(op) => key_of(op.node_id),
         Op::SetNodeExpiry(op) if operation.is_past(op.expires_at_ms) => key_of(op.node_id),
         Op::LogoutNode(op) => {
             Vec::from_iter(NodeKey::from_slice(&op.node_key).map(Credential::NodeKey))
@@ -253,6 +254,9 @@ pub(super) fn may_restore(
 ) -> bool {
     let before = &operation.before;
     match (credential, operation.op) {
+        // `undo.rs` checks which nodes may return.
+        (Credential::NodeKey(_) | Credential::DeviceApproval(_), Op::Undo(_)) => true,
+        (Credential::Account(id, _), Op::Undo(_)) => before.user(*id).is_none(),
         (Credential::NodeKey(key), _) => {
             let node = operation.after.node_by_node_key(key);
             node.is_some_and(|node| may_restore_node_key(operation, node, is_requested))

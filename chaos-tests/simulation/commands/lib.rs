@@ -24,6 +24,7 @@ mod restore;
 mod rights;
 mod services;
 mod tailnets;
+mod undo;
 mod users;
 mod webhooks;
 mod wrappers;
@@ -75,6 +76,9 @@ commands! {
     Audited 8 audited,
     RecordAudit 2 record_audit,
     TrimAudit 2 trim_audit,
+    Undo 6 undo,
+    DeleteStolenNode 1 delete_stolen_node,
+    TrimJournal 1 trim_journal,
 
     InitTailnet 1 init_tailnet,
     Tick 4 tick,

@@ -15,7 +15,7 @@ const OF_CLIENTS: [&str; 5] =
     ["RegisterNode", "UpdateNode", "StorePaths", "OpenMapStream", "CloseMapStream"];
 
 /// Commands whose effect depends most on their caller.
-const OF_CALLERS: [&str; 21] = [
+const OF_CALLERS: [&str; 23] = [
     "ChangeSettings",
     "OverrideSettings",
     "CreateApiKey",
@@ -27,6 +27,8 @@ const OF_CALLERS: [&str; 21] = [
     "PutService",
     "ExpirePreAuthKey",
     "DeleteNode",
+    "DeleteStolenNode",
+    "Undo",
     "PruneNodes",
     "RenameNode",
     "MoveNode",
@@ -92,6 +94,10 @@ impl Draw<'_> {
     }
 
     pub(super) fn with_record(&self, op: Op) -> Box<v1::Audited> {
+        // An undo needs an audited command first.
+        if let Op::Audited(audited) = op {
+            return audited;
+        }
         let caller = match super::name(&op) {
             "RedeemSignInLink" => Some(self.link_caller()),
             "RequestAccess" => Some(self.person()),

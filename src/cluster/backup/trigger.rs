@@ -22,6 +22,7 @@ const fn is_routine(op: &Op) -> bool {
             | Op::RecordRunningTime(_)
             | Op::RecordAudit(_)
             | Op::TrimAudit(_)
+            | Op::TrimJournal(_)
             | Op::SetAlarm(_)
             | Op::ReplicaUp(_)
             | Op::ReplicaDown(_)

@@ -1,4 +1,4 @@
-//! Jobs that delete old pre-auth keys and audit records.
+//! Jobs that delete old pre-auth keys, audit records and changes of the undo journal.
 
 use std::time::Duration;
 
@@ -35,6 +35,12 @@ fn cutoff(input: &JobInput<'_>, period: Duration) -> Option<Timestamp> {
     } else {
         input.running_time.cutoff(period)
     }
+}
+
+/// Deletes one batch of the changes that are too old to be undone.
+pub(super) fn trim_journal(input: &JobInput<'_>) -> Vec<Op> {
+    let op = input.state.journal_trim_command(input.running_time, input.now);
+    Vec::from_iter(op.map(Op::TrimJournal))
 }
 
 /// Deletes one batch of the audit records that exceed the maximum age or size.

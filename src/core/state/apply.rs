@@ -23,7 +23,7 @@ use hydrascale_proto::state::v1::{
 };
 
 use self::commands::Phase;
-pub use self::commands::{Queue, required_level};
+pub use self::commands::{Queue, Undoable, required_level};
 use self::result::{OpResult, refuse};
 pub use self::result::{decode_outcome, encode_outcome, is_policy_changed, login_not_found};
 pub use self::txn::ApplyContext;
@@ -142,17 +142,22 @@ impl Txn<'_> {
     }
 
     fn run(&mut self, op: &Op, position: u32) -> outcome::Result {
-        self.run_step(actor(op), |txn| txn.dispatch_in_bounds(op, position))
+        self.run_step(actor(op), |txn, before| {
+            let done = txn.dispatch_in_bounds(op, position)?;
+            txn.record_changes(op, before);
+            Ok(done)
+        })
     }
 
     /// Runs a step completely or not at all, then processes the deadlines that it made due.
+    /// The step gets the state before it.
     pub(crate) fn run_step(
         &mut self,
         actor: &str,
-        step: impl FnOnce(&mut Self) -> OpResult,
+        step: impl FnOnce(&mut Self, &State) -> OpResult,
     ) -> outcome::Result {
         let before = self.savepoint();
-        match step(self) {
+        match step(self, &before.state) {
             Ok(done) => {
                 self.process_deadlines();
                 self.elect_primaries(&before.state);

@@ -5,7 +5,7 @@ mod alarms;
 mod derp_map;
 pub(crate) mod derp_sources;
 mod new_cluster;
-mod new_keys;
+pub(crate) mod new_keys;
 pub(crate) mod replicas;
 pub(crate) mod reset_time;
 pub(crate) mod rows;

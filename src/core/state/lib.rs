@@ -28,6 +28,7 @@ pub mod settings;
 mod stored;
 mod tables;
 mod tailnet;
+mod undo;
 mod users;
 mod webhooks;
 
@@ -42,8 +43,8 @@ pub use hydrascale_proto::state::v1::{RefreshDenial, RegisterMethod, SuspendedBy
 pub use self::apply::precondition::state_changed;
 pub use self::apply::work::{is_entry_full, is_operation_too_large};
 pub use self::apply::{
-    Applied, ApplyContext, ApplyError, Queue, decode_outcome, encode_outcome, is_policy_changed,
-    login_not_found, required_level,
+    Applied, ApplyContext, ApplyError, Queue, Undoable, decode_outcome, encode_outcome,
+    is_policy_changed, login_not_found, required_level,
 };
 pub use self::audit::{
     AUDIT_APPROVAL_ACTION, AUDIT_REPAIR_ACTION, AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION,
@@ -116,6 +117,8 @@ pub use self::tailnet::locator::Locator;
 pub use self::tailnet::quotas::{QUOTAS, quota_name, quota_of};
 #[cfg(any(test, feature = "testing"))]
 pub use self::testing::unique::assert_unique;
+pub use self::undo::plan::{Obstacle, UndoPlan, UndoRequest};
+pub use self::undo::{Deleted, UNDO_RETENTION};
 pub use self::users::access::is_listed;
 pub use self::users::links::LINKS_MAX;
 pub use self::users::provider::{USER_GROUPS_MAX, provider_group, provider_id};

@@ -531,6 +531,23 @@ hydrascale_machine::reasons! {
     too_many_services(max) "there can be at most {max} services: delete one first";
     too_many_tags(length, max) "{length} tags are more than {max}";
     too_many_webhooks(max) "there can be at most {max} webhooks: delete one first";
+    undo_address_taken(address, id)
+        "address {address} now belongs to node {id}: change its address or delete it first";
+    undo_changed_later() "it was changed again later: undo that change first";
+    undo_device_registered(id) "the device has registered again as node {id}: delete that node first";
+    undo_empty() "there is nothing to undo";
+    undo_name_taken(name, id) "the name {name} now belongs to node {id}: rename that node first";
+    undo_node_pending(id) "node {id} is still being changed: try again shortly";
+    undo_object_deleted() "it was deleted later: restore it first";
+    undo_object_gone() "it was deleted permanently";
+    undo_outdated() "a change was undone or became permanent in the meantime: try again";
+    undo_policy_gone(version)
+        "policy version {version} is no longer in the history: set it from a file or a backup";
+    undo_user_deleted(id) "user {id} is deleted: restore the user first";
+    undo_user_deprovisioned() "SCIM has deactivated or removed the account: provision it again first";
+    undo_user_has_keys(id) "user {id} has keys, which could not be restored: revoke them first";
+    undo_user_suspended(id) "user {id} is suspended or off-boarded";
+    undo_value_invalid() "the stored value cannot be read: restore it from a backup";
     user_has_node_on_device(id) "that user already has node {id} on this device: delete it first";
     user_has_nodes(id) "user not empty: node(s) found, for example node {id}";
     user_name_character_invalid(c, name) "username contains invalid character: {c} in {name:?}";

@@ -15,7 +15,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hydrascale_proto::state::v1::SettingValue;
+use hydrascale_proto::state::v1::{SavedSetting, SettingValue};
 
 pub use self::definition::{Definition, Limit, SetBy};
 pub(crate) use self::file::level_of_file;
@@ -61,6 +61,14 @@ impl State {
         find(&self.overrides.operator_limits, setting)
             .or_else(|| file_is_limit.then(from_file))
             .filter(|limit| *limit != 0)
+    }
+
+    /// Returns the values that were set through the API.
+    pub(crate) fn saved_setting(&self, setting: Setting) -> SavedSetting {
+        SavedSetting {
+            value: self.api_value(setting),
+            operator_limit: find(&self.overrides.operator_limits, setting),
+        }
     }
 
     /// Recomputes the values in effect after a change of the rows that store them.

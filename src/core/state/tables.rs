@@ -41,6 +41,7 @@ use crate::routes::routers::Primary;
 use crate::services::ServiceRegion;
 use crate::settings::Resolved;
 use crate::stored::StoredBytes;
+use crate::undo::Journal;
 use crate::{
     AdditionalTailnets, ApiKey, AuditLog, Change, Directories, Entity, ExtraRecords, Lock,
     MapStream, Node, PendingLogin, PolicyVersion, PreAuthKey, Replica, Service, Services,
@@ -55,6 +56,7 @@ tables! {
         users: Users,
         scim: Directories,
         audit: AuditLog,
+        journal: Journal,
         webhooks: Webhooks,
         services: Services,
         lock: Lock,
@@ -146,6 +148,10 @@ tables! {
     0xf0 audit: v1::AuditRow, key u64 = |row| row.id,
         at audit.records, marks nothing, index index_audit_record;
     0xf1 cli_logins: v1::CliLoginRow, key String = |row| row.id.clone(), in Map, marks nothing;
+    0xf2 journal: v1::JournalRow, key u64 = |row| row.id,
+        at journal.rows, marks nothing, index index_journal;
+    0xf3 stolen_nodes: v1::StolenNodeRow, key NodeId = |row| NodeId(row.node_id), in InlineMap,
+        marks nothing;
     0xf4 acme: v1::AcmeRow, in Single, marks flag(acme);
     0xf5 restore: v1::RestoreRow, in Optional, marks nothing, index index_restore;
     0xf6 pending_nodes: v1::PendingNodesRow, key u64 = |row| row.block, in Map,

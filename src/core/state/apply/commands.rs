@@ -7,10 +7,11 @@ mod columns;
 use hydrascale_machine::{FEATURE_LEVELS, LEVEL_0_2};
 use hydrascale_proto::state::v1::{self, command::Op};
 
-pub use self::columns::Queue;
 use self::columns::Queue::{Admin, Registration, Report, Revocation};
 use self::columns::Right::{Needs, NoScope, OwnNodesOr, Unlimited, Write};
+use self::columns::Undoable::{FollowUp, No, Partly, Yes};
 pub(crate) use self::columns::{Phase, Place, Right, SavepointUse};
+pub use self::columns::{Queue, Undoable};
 use self::columns::{cell, commands};
 use super::result::OpResult;
 use super::txn::Txn;
@@ -26,191 +27,209 @@ use crate::{AttributeKind, TEST_SIGN_IN_ACCOUNT};
 /// Feature level of the commands that every supported version knows.
 const MIN: u32 = FEATURE_LEVELS.min;
 
+// Reasons for which a command cannot be undone.
+const ACCESS: &str = "temporary access must be requested or revoked anew";
+const ACCOUNT: &str = "the identity provider decides about its accounts";
+const BULK: &str = "only a backup has the state before this change";
+const CLIENT: &str = "the client reports this value itself";
+const CLUSTER: &str = "the change belongs to the cluster, not to a tailnet";
+const CREDENTIAL: &str = "credentials are never restored";
+const LOCK: &str = "only signing nodes can change Tailnet Lock";
+const LOGIN: &str = "logins and logouts involve the keys of the client";
+const RELEASE: &str = "a released name is open to everyone";
+const REVOCATION: &str = "suspensions, expiries and revocations are never reverted";
+const SERVER: &str = "the server makes this change itself";
+
 commands! {
-    // message => handler, level, place, phase, right, queue, savepoint;
+    // message => handler, level, place, phase, right, queue, savepoint, undo;
 
     // Commands that contain other commands
-    Batch   => nested_batch, by(batch_level),   Tailnet, Always, Unlimited, Admin,             Own;
-    Audited => audited,      by(audited_level), Tailnet, Always, Unlimited, by(audited_queue), Own;
+    Batch   => nested_batch, by(batch_level),   Tailnet, Always, Unlimited, Admin,             Own, No(SERVER);
+    Audited => audited,      by(audited_level), Tailnet, Always, Unlimited, by(audited_queue), Own, by(audited_undo);
 
     // Time, audit log, alarms and imports
-    Tick        => tick,         MIN,             Tailnet, Always, Unlimited,      Admin, Own;
-    ResetTime   => reset_time,   MIN,             Cluster, Ready,  Write(Secrets), Admin, Own;
-    RecordAudit => record_audit, MIN,             Tailnet, Always, Unlimited,      Admin, Own;
-    TrimAudit   => trim_audit,   by(trim_level),  Tailnet, Always, Unlimited,      Admin, Own;
-    SetAlarm    => set_alarm,    by(alarm_level), Tailnet, Ready,  Unlimited,      Admin, Own;
-    ImportRows  => import_rows,  MIN,             Tailnet, Always, Unlimited,      Admin, Own;
-    RecordRunningTime => record_running_time, LEVEL_0_2, Cluster, Ready, Unlimited, Admin, Own;
+    Tick        => tick,         MIN,             Tailnet, Always, Unlimited,      Admin, Own, No(SERVER);
+    ResetTime   => reset_time,   MIN,             Cluster, Ready,  Write(Secrets), Admin, Own, No(CLUSTER);
+    RecordAudit => record_audit, MIN,             Tailnet, Always, Unlimited,      Admin, Own, No(SERVER);
+    TrimAudit   => trim_audit,   by(trim_level),  Tailnet, Always, Unlimited,      Admin, Own, No(SERVER);
+    SetAlarm    => set_alarm,    by(alarm_level), Tailnet, Ready,  Unlimited,      Admin, Own, No(SERVER);
+    ImportRows  => import_rows,  MIN,             Tailnet, Always, Unlimited,      Admin, Own, No(BULK);
+    RecordRunningTime => record_running_time, LEVEL_0_2, Cluster, Ready, Unlimited, Admin, Own, No(CLUSTER);
 
     // Tailnets
-    InitTailnet   => init_tailnet,   by(init_level), Cluster, Always, Unlimited,       Admin, Own;
-    CreateTailnet => create_tailnet, by(create_tailnet_level), Cluster, Ready,  Write(Tailnets), Admin, Own;
-    UpdateTailnet => update_tailnet, by(update_tailnet_level), Cluster, Ready,  Write(Tailnets), Admin, Own;
-    DeleteTailnet => delete_tailnet, MIN, Cluster, Ready,  Write(Tailnets), Admin, Own;
-    ReleaseTailnetName => release_tailnet_name, LEVEL_0_2, Cluster, Ready, Write(Tailnets), Admin, Own;
+    InitTailnet   => init_tailnet,   by(init_level), Cluster, Always, Unlimited,       Admin, Own, No(CLUSTER);
+    CreateTailnet => create_tailnet, by(create_tailnet_level), Cluster, Ready,  Write(Tailnets), Admin, Own, No(CLUSTER);
+    UpdateTailnet => update_tailnet, by(update_tailnet_level), Cluster, Ready,  Write(Tailnets), Admin, Own, No(CLUSTER);
+    DeleteTailnet => delete_tailnet, MIN, Cluster, Ready,  Write(Tailnets), Admin, Own, No(CLUSTER);
+    ReleaseTailnetName => release_tailnet_name, LEVEL_0_2, Cluster, Ready, Write(Tailnets), Admin, Own, No(CLUSTER);
 
     // Restore of one tailnet
-    RecreateTailnet => recreate_tailnet, LEVEL_0_2, Cluster, Ready, Unlimited, Admin, Own;
-    StageRestore    => stage_restore,    LEVEL_0_2, Tailnet, Ready, Unlimited, Admin, Own;
-    CommitRestore   => commit_restore,   LEVEL_0_2, Tailnet, Ready, Unlimited, Admin, Own;
+    RecreateTailnet => recreate_tailnet, LEVEL_0_2, Cluster, Ready, Unlimited, Admin, Own, No(CLUSTER);
+    StageRestore    => stage_restore,    LEVEL_0_2, Tailnet, Ready, Unlimited, Admin, Own, No(BULK);
+    CommitRestore   => commit_restore,   LEVEL_0_2, Tailnet, Ready, Unlimited, Admin, Own, No(BULK);
+
+    // Undo. Each reverted change needs the scope of its field.
+    Undo             => undo,               LEVEL_0_2, Tailnet, Ready, NoScope,             Admin,      Own, Yes;
+    DeleteStolenNode => delete_stolen_node, LEVEL_0_2, Tailnet, Ready, OwnNodesOr(Devices), Revocation, Own, No(REVOCATION);
+    TrimJournal      => trim_journal,       LEVEL_0_2, Tailnet, Ready, Unlimited,           Admin,      Own, No(SERVER);
 
     // Settings
-    UpdateSettings    => update_settings,     by(update_level), Cluster, Ready, Unlimited,       Admin, Own;
-    ChangeSettings    => change_settings,     by(change_level), Tailnet, Ready, Write(Settings), Admin, Own;
-    OverrideSettings  => override_settings,   MIN,              Tailnet, Ready, Write(Settings), Admin, Own;
-    SetDeviceApproval => set_device_approval, MIN,              Tailnet, Ready, Write(Settings), Admin, Own;
+    UpdateSettings    => update_settings,     by(update_level), Cluster, Ready, Unlimited,       Admin, Own, No(CLUSTER);
+    ChangeSettings    => change_settings,     by(change_level), Tailnet, Ready, Write(Settings), Admin, Own, Yes;
+    OverrideSettings  => override_settings,   MIN,              Tailnet, Ready, Write(Settings), Admin, Own, Yes;
+    SetDeviceApproval => set_device_approval, MIN,              Tailnet, Ready, Write(Settings), Admin, Own, Yes;
 
     // Replicas and relays
-    ReplicaUp       => replica_up,        by(up_level), Cluster, Always, Unlimited,      Admin, Own;
-    ReplicaDown     => replica_down,      MIN,          Cluster, Always, Unlimited,      Admin, Own;
-    ReplicaStopping => replica_stopping,  MIN,          Cluster, Always, Unlimited,      Admin, Own;
-    DrainReplica    => drain_replica,     MIN,          Cluster, Always, Write(Cluster), Admin, Own;
-    RemoveReplica   => remove_replica,    MIN,          Cluster, Always, Unlimited,      Admin, Own;
-    SetRelaySilent  => set_relay_silent,  MIN,          Cluster, Always, Unlimited,      Admin, Own;
-    SetDerpSources  => set_derp_sources,  MIN,          Cluster, Always, Unlimited,      Admin, Own;
-    RecordJoinToken => record_join_token, MIN,          Cluster, Ready,  Write(Secrets), Admin, Own;
-    ResealNoiseKey  => reseal_noise_key,  MIN,          Cluster, Ready,  Unlimited,      Admin, Own;
+    ReplicaUp       => replica_up,        by(up_level), Cluster, Always, Unlimited,      Admin, Own, No(CLUSTER);
+    ReplicaDown     => replica_down,      MIN,          Cluster, Always, Unlimited,      Admin, Own, No(CLUSTER);
+    ReplicaStopping => replica_stopping,  MIN,          Cluster, Always, Unlimited,      Admin, Own, No(CLUSTER);
+    DrainReplica    => drain_replica,     MIN,          Cluster, Always, Write(Cluster), Admin, Own, No(CLUSTER);
+    RemoveReplica   => remove_replica,    MIN,          Cluster, Always, Unlimited,      Admin, Own, No(CLUSTER);
+    SetRelaySilent  => set_relay_silent,  MIN,          Cluster, Always, Unlimited,      Admin, Own, No(CLUSTER);
+    SetDerpSources  => set_derp_sources,  MIN,          Cluster, Always, Unlimited,      Admin, Own, No(CLUSTER);
+    RecordJoinToken => record_join_token, MIN,          Cluster, Ready,  Write(Secrets), Admin, Own, No(CLUSTER);
+    ResealNoiseKey  => reseal_noise_key,  MIN,          Cluster, Ready,  Unlimited,      Admin, Own, No(CLUSTER);
 
     // The cluster's certificate
-    ConfigureAcme        => configure_acme,         MIN, Cluster, Ready,  Unlimited,      Admin, Own;
-    SetAcmeMode          => set_acme_mode,          MIN, Cluster, Always, Write(Cluster), Admin, Own;
-    SetAcmeProgress      => set_acme_progress,      MIN, Cluster, Ready,  Unlimited,      Admin, Own;
-    RenewAcmeCertificate => renew_acme_certificate, MIN, Cluster, Ready,  Write(Cluster), Admin, Own;
+    ConfigureAcme        => configure_acme,         MIN, Cluster, Ready,  Unlimited,      Admin, Own, No(CLUSTER);
+    SetAcmeMode          => set_acme_mode,          MIN, Cluster, Always, Write(Cluster), Admin, Own, No(CLUSTER);
+    SetAcmeProgress      => set_acme_progress,      MIN, Cluster, Ready,  Unlimited,      Admin, Own, No(CLUSTER);
+    RenewAcmeCertificate => renew_acme_certificate, MIN, Cluster, Ready,  Write(Cluster), Admin, Own, No(CLUSTER);
 
     // Users
-    CreateUser       => create_user,        MIN, Tailnet, Ready, Write(Users), Admin, Own;
-    RenameUser       => rename_user,        MIN, Tailnet, Ready, Write(Users), Admin, Own;
-    DestroyUser      => destroy_user,       MIN, Tailnet, Ready, Write(Users), Revocation, Own;
-    SetUserRole      => set_user_role,      MIN, Tailnet, Ready, Write(Users), Admin, Own;
-    SetUserSuspended => set_user_suspended, MIN, Tailnet, Ready, Write(Users), by(suspension_queue), Own;
-    DecideGrace      => decide_grace,       MIN, Tailnet, Ready, Write(Users), Admin, Own;
+    CreateUser       => create_user,        MIN, Tailnet, Ready, Write(Users), Admin, Own, Yes;
+    RenameUser       => rename_user,        MIN, Tailnet, Ready, Write(Users), Admin, Own, Yes;
+    DestroyUser      => destroy_user,       MIN, Tailnet, Ready, Write(Users), Revocation, Own, Partly(CREDENTIAL);
+    SetUserRole      => set_user_role,      MIN, Tailnet, Ready, Write(Users), Admin, Own, Yes;
+    SetUserSuspended => set_user_suspended, MIN, Tailnet, Ready, Write(Users), by(suspension_queue), Own, No(REVOCATION);
+    DecideGrace      => decide_grace,       MIN, Tailnet, Ready, Write(Users), Admin, Own, No(REVOCATION);
 
     // Off-boarding and links. A linked account's provider can give the user any role.
-    OffboardUser => offboard_user, MIN, Tailnet, Ready, Needs(Rights::OFFBOARDING), Revocation, Own;
-    LinkUsers    => link_users,    MIN, Tailnet, Ready, Needs(Rights::ALL),         Admin, Own;
+    OffboardUser => offboard_user, MIN, Tailnet, Ready, Needs(Rights::OFFBOARDING), Revocation, Own, No(REVOCATION);
+    LinkUsers    => link_users,    MIN, Tailnet, Ready, Needs(Rights::ALL),         Admin, Own, No(ACCOUNT);
 
     // Single sign-on and SCIM
-    StartSignIn        => start_sign_in,        MIN, Tailnet, Open,  by(sign_in_right), Admin, Own;
-    FinishSignIn       => finish_sign_in,       MIN, Tailnet, Open,  Unlimited, Admin, Own;
-    SyncUser           => sync_user,            MIN, Tailnet, Ready, Unlimited, Admin, Own;
-    RefreshUser        => refresh_user,         MIN, Tailnet, Ready, Unlimited, Admin, Own;
-    RecordRefreshRound => record_refresh_round, MIN, Tailnet, Ready, Unlimited, Admin, Own;
-    PutScimUser        => put_scim_user,        MIN, Tailnet, Ready, Unlimited, by(scim_user_queue), Own;
-    PutScimGroup       => put_scim_group,       MIN, Tailnet, Ready, Unlimited, Admin, Own;
-    DeleteScimGroup    => delete_scim_group,    MIN, Tailnet, Ready, Unlimited, Revocation, Own;
+    StartSignIn        => start_sign_in,        MIN, Tailnet, Open,  by(sign_in_right), Admin, Own, No(ACCOUNT);
+    FinishSignIn       => finish_sign_in,       MIN, Tailnet, Open,  Unlimited, Admin, Own, No(ACCOUNT);
+    SyncUser           => sync_user,            MIN, Tailnet, Ready, Unlimited, Admin, Own, No(ACCOUNT);
+    RefreshUser        => refresh_user,         MIN, Tailnet, Ready, Unlimited, Admin, Own, No(ACCOUNT);
+    RecordRefreshRound => record_refresh_round, MIN, Tailnet, Ready, Unlimited, Admin, Own, No(ACCOUNT);
+    PutScimUser        => put_scim_user,        MIN, Tailnet, Ready, Unlimited, by(scim_user_queue), Own, No(ACCOUNT);
+    PutScimGroup       => put_scim_group,       MIN, Tailnet, Ready, Unlimited, Admin, Own, No(ACCOUNT);
+    DeleteScimGroup    => delete_scim_group,    MIN, Tailnet, Ready, Unlimited, Revocation, Own, No(ACCOUNT);
 
     // Access requests. The group's declaration says who may request and who may decide.
-    PutRequestableGroup    => put_requestable_group,    MIN, Tailnet, Ready, Write(Policy), Admin, Own;
-    DeleteRequestableGroup => delete_requestable_group, MIN, Tailnet, Ready, Write(Policy), Revocation, Own;
-    RequestAccess          => request_access,           MIN, Tailnet, Ready, NoScope,       Admin, Own;
-    DecideAccess           => decide_access, by(access_level), Tailnet, Ready, NoScope,       by(access_queue), Own;
-    GrantAccess            => grant_access,             MIN, Tailnet, Ready, Write(Policy), Admin, Own;
+    PutRequestableGroup    => put_requestable_group,    MIN, Tailnet, Ready, Write(Policy), Admin, Own, Yes;
+    DeleteRequestableGroup => delete_requestable_group, MIN, Tailnet, Ready, Write(Policy), Revocation, Own, Partly(ACCESS);
+    RequestAccess          => request_access,           MIN, Tailnet, Ready, NoScope,       Admin, Own, No(ACCESS);
+    DecideAccess           => decide_access, by(access_level), Tailnet, Ready, NoScope,       by(access_queue), Own, No(ACCESS);
+    GrantAccess            => grant_access,             MIN, Tailnet, Ready, Write(Policy), Admin, Own, No(ACCESS);
 
     // Credentials. The caller needs the scope of each credential that the command touches.
-    CreatePreAuthKey   => create_pre_auth_key,  MIN, Tailnet, Ready, NoScope, Admin, Own;
-    ExpirePreAuthKey   => expire_pre_auth_key,  MIN, Tailnet, Ready, NoScope, Revocation, Own;
-    DeletePreAuthKey   => delete_pre_auth_key,  MIN, Tailnet, Ready, NoScope, Revocation, Own;
-    CreateApiKey       => create_api_key,       MIN, Tailnet, Ready, NoScope, Admin, Own;
-    ExpireApiKey       => expire_api_key,       MIN, Tailnet, Ready, NoScope, Revocation, Own;
-    DeleteApiKey       => delete_api_key,       MIN, Tailnet, Ready, NoScope, Revocation, Own;
-    CreateOauthClient  => create_oauth_client,  MIN, Tailnet, Ready, NoScope, Admin, Own;
-    UpdateOauthClient  => update_oauth_client,  MIN, Tailnet, Ready, NoScope, Admin, Own;
-    DeleteOauthClient  => delete_oauth_client,  MIN, Tailnet, Ready, NoScope, Revocation, Own;
-    RotateClientSecret => rotate_client_secret, MIN, Tailnet, Ready, NoScope, Admin, Own;
-    RedeemSignInLink   => redeem_sign_in_link,  MIN, Tailnet, Ready, NoScope, Admin, Own;
-    ConfirmSecret      => confirm_secret,       MIN, Tailnet, Ready, NoScope, Admin, Own;
-    RevokeStolen       => revoke_stolen,        MIN, Tailnet, Ready, NoScope, Revocation, Own;
+    CreatePreAuthKey   => create_pre_auth_key,  MIN, Tailnet, Ready, NoScope, Admin, Own, No(CREDENTIAL);
+    ExpirePreAuthKey   => expire_pre_auth_key,  MIN, Tailnet, Ready, NoScope, Revocation, Own, No(CREDENTIAL);
+    DeletePreAuthKey   => delete_pre_auth_key,  MIN, Tailnet, Ready, NoScope, Revocation, Own, No(CREDENTIAL);
+    CreateApiKey       => create_api_key,       MIN, Tailnet, Ready, NoScope, Admin, Own, No(CREDENTIAL);
+    ExpireApiKey       => expire_api_key,       MIN, Tailnet, Ready, NoScope, Revocation, Own, No(CREDENTIAL);
+    DeleteApiKey       => delete_api_key,       MIN, Tailnet, Ready, NoScope, Revocation, Own, No(CREDENTIAL);
+    CreateOauthClient  => create_oauth_client,  MIN, Tailnet, Ready, NoScope, Admin, Own, No(CREDENTIAL);
+    UpdateOauthClient  => update_oauth_client,  MIN, Tailnet, Ready, NoScope, Admin, Own, No(CREDENTIAL);
+    DeleteOauthClient  => delete_oauth_client,  MIN, Tailnet, Ready, NoScope, Revocation, Own, No(CREDENTIAL);
+    RotateClientSecret => rotate_client_secret, MIN, Tailnet, Ready, NoScope, Admin, Own, No(CREDENTIAL);
+    RedeemSignInLink   => redeem_sign_in_link,  MIN, Tailnet, Ready, NoScope, Admin, Own, No(CREDENTIAL);
+    ConfirmSecret      => confirm_secret,       MIN, Tailnet, Ready, NoScope, Admin, Own, No(CREDENTIAL);
+    RevokeStolen       => revoke_stolen,        MIN, Tailnet, Ready, NoScope, Revocation, Own, No(REVOCATION);
 
     // Authentication and tokens
-    RecordApiKeyUses => record_api_key_uses, MIN, Tailnet, Ready, Unlimited,      Admin, Own;
-    SetSecretHash    => set_secret_hash,     MIN, Tailnet, Ready, Unlimited,      Admin, Own;
-    CreateOauthToken => create_oauth_token,  by(token_level), Tailnet, Open, Unlimited, Admin, Own;
-    StartCliLogin    => start_cli_login,     MIN, Tailnet, Ready, Unlimited,      Admin, Own;
-    DecideCliLogin   => decide_cli_login,    MIN, Tailnet, Ready, Unlimited,      Admin, Own;
-    RedeemCliLogin   => redeem_cli_login,    MIN, Tailnet, Open,  Unlimited,      Admin, Own;
-    InitTokenKey     => init_token_key,      MIN, Tailnet, Ready, Unlimited,      Admin, Own;
-    RetireTokenKey   => retire_token_key,    MIN, Tailnet, Ready, Write(Cluster), Admin, Own;
+    RecordApiKeyUses => record_api_key_uses, MIN, Tailnet, Ready, Unlimited,      Admin, Own, No(CREDENTIAL);
+    SetSecretHash    => set_secret_hash,     MIN, Tailnet, Ready, Unlimited,      Admin, Own, No(CREDENTIAL);
+    CreateOauthToken => create_oauth_token,  by(token_level), Tailnet, Open, Unlimited, Admin, Own, No(CREDENTIAL);
+    StartCliLogin    => start_cli_login,     MIN, Tailnet, Ready, Unlimited,      Admin, Own, No(CREDENTIAL);
+    DecideCliLogin   => decide_cli_login,    MIN, Tailnet, Ready, Unlimited,      Admin, Own, No(CREDENTIAL);
+    RedeemCliLogin   => redeem_cli_login,    MIN, Tailnet, Open,  Unlimited,      Admin, Own, No(CREDENTIAL);
+    InitTokenKey     => init_token_key,      MIN, Tailnet, Ready, Unlimited,      Admin, Own, No(CREDENTIAL);
+    RetireTokenKey   => retire_token_key,    MIN, Tailnet, Ready, Write(Cluster), Admin, Own, No(CREDENTIAL);
 
     // Node logins
-    RegisterNode => register_node, MIN, Tailnet, Open,  Unlimited,      Registration, Shared;
-    StartLogin   => start_login,   by(login_level), Tailnet, Open, Write(Devices), Registration, Own;
-    ApproveLogin => approve_login, MIN, Tailnet, Ready, Write(Devices), Admin,        Own;
-    RejectLogin  => reject_login,  MIN, Tailnet, Ready, Write(Devices), Admin,        Own;
-    LogoutNode   => logout_node,   MIN, Tailnet, Ready, Unlimited,      Admin,        Own;
+    RegisterNode => register_node, MIN, Tailnet, Open,  Unlimited,      Registration, Shared, No(LOGIN);
+    StartLogin   => start_login,   by(login_level), Tailnet, Open, Write(Devices), Registration, Own, No(LOGIN);
+    ApproveLogin => approve_login, MIN, Tailnet, Ready, Write(Devices), Admin,        Own, No(LOGIN);
+    RejectLogin  => reject_login,  MIN, Tailnet, Ready, Write(Devices), Admin,        Own, No(LOGIN);
+    LogoutNode   => logout_node,   MIN, Tailnet, Ready, Unlimited,      Admin,        Own, No(LOGIN);
 
     // Client reports
-    UpdateNode          => update_node,           MIN, Tailnet, Ready, Unlimited, Report, Shared;
-    StorePaths          => store_paths,           LEVEL_0_2, Tailnet, Ready, Unlimited, Report, Shared;
-    OpenMapStream       => open_map_stream,       MIN, Tailnet, Ready, Unlimited, Report, Shared;
-    CloseMapStream      => close_map_stream,      MIN, Tailnet, Ready, Unlimited, Report, Shared;
-    RecordRefusedClient => record_refused_client, MIN, Tailnet, Ready, Unlimited, Admin,  Own;
+    UpdateNode          => update_node,           MIN, Tailnet, Ready, Unlimited, Report, Shared, No(CLIENT);
+    StorePaths          => store_paths,           LEVEL_0_2, Tailnet, Ready, Unlimited, Report, Shared, No(CLIENT);
+    OpenMapStream       => open_map_stream,       MIN, Tailnet, Ready, Unlimited, Report, Shared, No(CLIENT);
+    CloseMapStream      => close_map_stream,      MIN, Tailnet, Ready, Unlimited, Report, Shared, No(CLIENT);
+    RecordRefusedClient => record_refused_client, MIN, Tailnet, Ready, Unlimited, Admin,  Own, No(CLIENT);
 
     // Nodes
-    DeleteNode        => delete_node,         MIN, Tailnet, Ready, OwnNodesOr(Devices),  Revocation, Own;
-    RenameNode        => rename_node,         MIN, Tailnet, Ready, OwnNodesOr(Devices),  Admin, Own;
-    SetNodeExpiry     => set_node_expiry,     MIN, Tailnet, Ready, OwnNodesOr(Devices),  by(expiry_queue), Own;
-    SetNodeTags       => set_node_tags,       MIN, Tailnet, Ready, Write(Devices),       Admin, Own;
-    SetNodeAttributes => set_node_attributes, MIN, Tailnet, Ready, by(attributes_right), Admin, Own;
-    SetNodeIpv4       => set_node_ipv4,       MIN, Tailnet, Ready, Write(Devices),       Admin, Own;
-    MoveNode          => move_node,           MIN, Tailnet, Ready, Write(Devices),       Admin, Own;
+    DeleteNode        => delete_node,         MIN, Tailnet, Ready, OwnNodesOr(Devices),  Revocation, Own, Yes;
+    RenameNode        => rename_node,         MIN, Tailnet, Ready, OwnNodesOr(Devices),  Admin, Own, Yes;
+    SetNodeExpiry     => set_node_expiry,     MIN, Tailnet, Ready, OwnNodesOr(Devices),  by(expiry_queue), Own, Partly(REVOCATION);
+    SetNodeTags       => set_node_tags,       MIN, Tailnet, Ready, Write(Devices),       Admin, Own, Yes;
+    SetNodeAttributes => set_node_attributes, MIN, Tailnet, Ready, by(attributes_right), Admin, Own, by(attributes_undo);
+    SetNodeIpv4       => set_node_ipv4,       MIN, Tailnet, Ready, Write(Devices),       Admin, Own, Yes;
+    MoveNode          => move_node,           MIN, Tailnet, Ready, Write(Devices),       Admin, Own, Yes;
 
     // Device approval and node maintenance
-    ApproveNode        => approve_node,         MIN, Tailnet, Ready, Write(Devices), Admin, Own;
-    RevokeNodeApproval => revoke_node_approval, MIN, Tailnet, Ready, Write(Devices), Revocation, Own;
-    BackfillAddresses  => backfill_addresses,   MIN, Tailnet, Ready, Write(Devices), Admin, Own;
-    PruneNodes         => prune_nodes,          MIN, Tailnet, Ready, Write(Devices), Admin, Own;
-    ObserveNodes       => observe_nodes,        MIN, Tailnet, Ready, Unlimited,      Admin, Own;
-    ReuseNames         => reuse_names,          MIN, Tailnet, Ready, Unlimited,      Admin, Own;
+    ApproveNode        => approve_node,         MIN, Tailnet, Ready, Write(Devices), Admin, Own, Yes;
+    RevokeNodeApproval => revoke_node_approval, MIN, Tailnet, Ready, Write(Devices), Revocation, Own, Yes;
+    BackfillAddresses  => backfill_addresses,   MIN, Tailnet, Ready, Write(Devices), Admin, Own, No(BULK);
+    PruneNodes         => prune_nodes,          MIN, Tailnet, Ready, Write(Devices), Admin, Own, by(prune_undo);
+    ObserveNodes       => observe_nodes,        MIN, Tailnet, Ready, Unlimited,      Admin, Own, No(SERVER);
+    ReuseNames         => reuse_names,          MIN, Tailnet, Ready, Unlimited,      Admin, Own, FollowUp;
 
     // Routes
-    SetApprovedRoutes => set_approved_routes, MIN, Tailnet, Ready, Write(Routes), Admin, Own;
-    ApproveRoutes     => approve_routes,      by(approval_level), Tailnet, Ready, Unlimited,     Admin, Own;
-    SetLearnedRoutes  => set_learned_routes,  MIN, Tailnet, Ready, Unlimited,     Admin, Own;
-    SetRouterHealth   => set_router_health,   MIN, Tailnet, Ready, Unlimited,     Admin, Own;
+    SetApprovedRoutes => set_approved_routes, MIN, Tailnet, Ready, Write(Routes), Admin, Own, Yes;
+    ApproveRoutes     => approve_routes,      by(approval_level), Tailnet, Ready, Unlimited,     Admin, Own, FollowUp;
+    SetLearnedRoutes  => set_learned_routes,  MIN, Tailnet, Ready, Unlimited,     Admin, Own, No(SERVER);
+    SetRouterHealth   => set_router_health,   MIN, Tailnet, Ready, Unlimited,     Admin, Own, No(SERVER);
 
     // Policy and reserved names
-    SetPolicy           => set_policy,            by(policy_level), Tailnet, Ready, Write(Policy), Admin, Own;
-    SetPolicyReferences => set_policy_references, MIN, Tailnet, Ready, Unlimited,     Admin, Own;
-    ReserveNames        => reserve_names,         MIN, Tailnet, Ready, Unlimited,     Admin, Own;
-    ReleaseName         => release_name,          MIN, Tailnet, Ready, Write(Policy), Admin, Own;
+    SetPolicy           => set_policy,            by(policy_level), Tailnet, Ready, Write(Policy), Admin, Own, Yes;
+    SetPolicyReferences => set_policy_references, MIN, Tailnet, Ready, Unlimited,     Admin, Own, No(SERVER);
+    ReserveNames        => reserve_names,         MIN, Tailnet, Ready, Unlimited,     Admin, Own, No(SERVER);
+    ReleaseName         => release_name,          MIN, Tailnet, Ready, Write(Policy), Admin, Own, No(RELEASE);
 
     // SSH checks
-    StartSshCheck       => start_ssh_check,        MIN, Tailnet, Ready, Unlimited,      Admin, Own;
-    StartWebClientCheck => start_web_client_check, MIN, Tailnet, Ready, Unlimited,      Admin, Own;
-    DecideSshCheck      => decide_ssh_check,       MIN, Tailnet, Ready, Write(Devices), Admin, Own;
+    StartSshCheck       => start_ssh_check,        MIN, Tailnet, Ready, Unlimited,      Admin, Own, No(LOGIN);
+    StartWebClientCheck => start_web_client_check, MIN, Tailnet, Ready, Unlimited,      Admin, Own, No(LOGIN);
+    DecideSshCheck      => decide_ssh_check,       MIN, Tailnet, Ready, Write(Devices), Admin, Own, No(LOGIN);
 
     // DNS
-    AddDnsRecord       => add_dns_record,       MIN, Tailnet, Ready, Write(Dns), Admin, Own;
-    DeleteDnsRecords   => delete_dns_records,   MIN, Tailnet, Ready, Write(Dns), Revocation, Own;
-    OverrideDns        => override_dns,         MIN, Tailnet, Ready, Write(Dns), Admin, Own;
-    PatchSplitDns      => patch_split_dns,      MIN, Tailnet, Ready, Write(Dns), Admin, Own;
-    PutDnsProfile      => put_dns_profile,      MIN, Tailnet, Ready, Write(Dns), Admin, Own;
-    DeleteDnsProfile   => delete_dns_profile,   MIN, Tailnet, Ready, Write(Dns), Revocation, Own;
-    SetExtraRecords    => set_extra_records,    MIN, Tailnet, Ready, Unlimited,  Admin, Own;
-    SetFunnelRecords   => set_funnel_records,   MIN, Tailnet, Ready, Unlimited,  Admin, Own;
-    AddDnsChallenge    => add_dns_challenge,    MIN, Tailnet, Ready, Unlimited,  Admin, Own;
-    DeleteDnsChallenge => delete_dns_challenge, MIN, Tailnet, Ready, Unlimited,  Admin, Own;
+    AddDnsRecord       => add_dns_record,       MIN, Tailnet, Ready, Write(Dns), Admin, Own, Yes;
+    DeleteDnsRecords   => delete_dns_records,   MIN, Tailnet, Ready, Write(Dns), Revocation, Own, Yes;
+    OverrideDns        => override_dns,         MIN, Tailnet, Ready, Write(Dns), Admin, Own, Yes;
+    PatchSplitDns      => patch_split_dns,      MIN, Tailnet, Ready, Write(Dns), Admin, Own, Yes;
+    PutDnsProfile      => put_dns_profile,      MIN, Tailnet, Ready, Write(Dns), Admin, Own, Yes;
+    DeleteDnsProfile   => delete_dns_profile,   MIN, Tailnet, Ready, Write(Dns), Revocation, Own, Yes;
+    SetExtraRecords    => set_extra_records,    MIN, Tailnet, Ready, Unlimited,  Admin, Own, No(SERVER);
+    SetFunnelRecords   => set_funnel_records,   MIN, Tailnet, Ready, Unlimited,  Admin, Own, No(SERVER);
+    AddDnsChallenge    => add_dns_challenge,    MIN, Tailnet, Ready, Unlimited,  Admin, Own, No(CLIENT);
+    DeleteDnsChallenge => delete_dns_challenge, MIN, Tailnet, Ready, Unlimited,  Admin, Own, No(CLIENT);
 
     // Services
-    PutService        => put_service,         MIN, Tailnet, Ready, Write(Services), Admin, Own;
-    DeleteService     => delete_service,      MIN, Tailnet, Ready, Write(Services), Revocation, Own;
-    DecideServiceHost => decide_service_host, MIN, Tailnet, Ready, Write(Services), Admin, Own;
-    ReportServices    => report_services,     MIN, Tailnet, Ready, Unlimited,       Admin, Own;
+    PutService        => put_service,         MIN, Tailnet, Ready, Write(Services), Admin, Own, Yes;
+    DeleteService     => delete_service,      MIN, Tailnet, Ready, Write(Services), Revocation, Own, Yes;
+    DecideServiceHost => decide_service_host, MIN, Tailnet, Ready, Write(Services), Admin, Own, Yes;
+    ReportServices    => report_services,     MIN, Tailnet, Ready, Unlimited,       Admin, Own, No(CLIENT);
 
     // Tailnet Lock
-    BeginLock   => begin_lock,    MIN, Tailnet, Ready, Unlimited, Admin, Own;
-    SignNodes   => sign_nodes,    MIN, Tailnet, Ready, Unlimited, Admin, Own;
-    EnableLock  => enable_lock,   MIN, Tailnet, Ready, Unlimited, Admin, Own;
-    UpdateLock  => update_lock,   MIN, Tailnet, Ready, Unlimited, Admin, Own;
-    DisableLock => disable_lock,  MIN, Tailnet, Ready, Unlimited, Admin, Own;
-    SetNodeLock => set_node_lock, MIN, Tailnet, Ready, Unlimited, Admin, Own;
+    BeginLock   => begin_lock,    MIN, Tailnet, Ready, Unlimited, Admin, Own, No(LOCK);
+    SignNodes   => sign_nodes,    MIN, Tailnet, Ready, Unlimited, Admin, Own, No(LOCK);
+    EnableLock  => enable_lock,   MIN, Tailnet, Ready, Unlimited, Admin, Own, No(LOCK);
+    UpdateLock  => update_lock,   MIN, Tailnet, Ready, Unlimited, Admin, Own, No(LOCK);
+    DisableLock => disable_lock,  MIN, Tailnet, Ready, Unlimited, Admin, Own, No(LOCK);
+    SetNodeLock => set_node_lock, MIN, Tailnet, Ready, Unlimited, Admin, Own, No(LOCK);
 
     // Webhooks
-    CreateWebhook => create_webhook, MIN, Tailnet, Ready, Write(Webhooks), Admin, Own;
-    UpdateWebhook => update_webhook, MIN, Tailnet, Ready, Write(Webhooks), Admin, Own;
-    DeleteWebhook => delete_webhook, MIN, Tailnet, Ready, Write(Webhooks), Revocation, Own;
-    TestWebhook   => test_webhook,   MIN, Tailnet, Ready, Write(Webhooks), Admin, Own;
-    DequeueEvents => dequeue_events, MIN, Tailnet, Ready, Unlimited,       Admin, Own;
+    CreateWebhook => create_webhook, MIN, Tailnet, Ready, Write(Webhooks), Admin, Own, No(CREDENTIAL);
+    UpdateWebhook => update_webhook, MIN, Tailnet, Ready, Write(Webhooks), Admin, Own, No(CREDENTIAL);
+    DeleteWebhook => delete_webhook, MIN, Tailnet, Ready, Write(Webhooks), Revocation, Own, No(CREDENTIAL);
+    TestWebhook   => test_webhook,   MIN, Tailnet, Ready, Write(Webhooks), Admin, Own, No(SERVER);
+    DequeueEvents => dequeue_events, MIN, Tailnet, Ready, Unlimited,       Admin, Own, No(SERVER);
 }
 
 fn batch_level(batch: &v1::Batch) -> u32 {
@@ -292,6 +311,19 @@ const fn access_level(op: &v1::DecideAccess) -> u32 {
 
 fn access_queue(op: &v1::DecideAccess) -> Queue {
     if op.state() == v1::AccessState::Ended { Revocation } else { Admin }
+}
+
+fn audited_undo(audited: &v1::Audited) -> Undoable {
+    audited_op(audited).map_or(No(SERVER), Undoable::of)
+}
+
+const fn prune_undo(op: &v1::PruneNodes) -> Undoable {
+    if op.not_seen_ms.is_some() { Yes } else { FollowUp }
+}
+
+fn attributes_undo(op: &v1::SetNodeAttributes) -> Undoable {
+    let is_report = op.updates.iter().all(|update| update.kind() == AttributeKind::Reported);
+    if is_report { No(CLIENT) } else { Yes }
 }
 
 fn audited_op(audited: &v1::Audited) -> Option<&Op> {

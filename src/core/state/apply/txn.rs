@@ -177,6 +177,8 @@ impl<'a> Txn<'a> {
         let old = self.state.user(id).cloned();
         self.reserve_names_of_user(old.as_deref(), None);
         self.delete_refresh_token(id);
+        // A user who came back from a backup must not be restored from an earlier deletion.
+        self.revoke_deleted(&Entity::User(id));
         self.write::<User>(id, None);
         self.forget(Entity::User(id));
     }

@@ -13,7 +13,7 @@ use crate::apply::txn::{ApplyContext, Txn};
 use crate::{State, Tailnet};
 
 /// Time in which a user whose refresh token is lost must log in. Their devices need a restart first.
-const LOGIN_GRACE: Duration = Duration::from_hours(24);
+pub(crate) const LOGIN_GRACE: Duration = Duration::from_hours(24);
 
 impl State {
     /// Stores another sealed Noise key, discards the secrets that the old one encrypted, and returns

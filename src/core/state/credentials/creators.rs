@@ -2,7 +2,7 @@
 //!
 //! Each [`Entity`] has a row that names its creator, and the other *contributors* that have given it
 //! rights. These are its parents, and no entity is its own ancestor. The row of a deleted entity
-//! stays while it has children.
+//! stays while it has children, and that of a node while it can be restored.
 
 pub(crate) mod apply;
 mod chains;
@@ -98,6 +98,15 @@ impl State {
         self.creators.rows.values().map(Arc::as_ref)
     }
 
+    /// Returns the entities that have a row, and whose text starts with `prefix`.
+    pub(crate) fn creations_with_prefix(&self, prefix: &str) -> Vec<Entity> {
+        let texts = self.creators.rows.range(prefix.to_owned()..).map(|(text, _)| text);
+        texts
+            .take_while(|text| text.starts_with(prefix))
+            .filter_map(|text| text.parse().ok())
+            .collect()
+    }
+
     /// Returns the row of an entity, the row of its creator, and so on up to a person or a caller
     /// without a credential.
     pub fn lineage(&self, entity: &Entity) -> impl Iterator<Item = &CreatorRow> + use<'_> {
@@ -128,14 +137,27 @@ impl State {
 
     /// Returns the entities that exist and descend from this one, the nearest first.
     pub fn descendants(&self, entity: &Entity) -> Vec<Entity> {
+        let mut entities = self.recorded_descendants(entity);
+        entities.retain(|candidate| self.name_of(candidate).is_some());
+        entities
+    }
+
+    /// Like [`Self::descendants`], including the deleted entities that still have a row.
+    pub(crate) fn recorded_descendants(&self, entity: &Entity) -> Vec<Entity> {
         let rows = self.creators.below(entity).into_iter().skip(1);
-        let entities = rows.filter_map(|row| row.entity.parse().ok());
-        entities.filter(|candidate| self.name_of(candidate).is_some()).collect()
+        rows.filter_map(|row| row.entity.parse().ok()).collect()
     }
 
     /// Returns all that a user has, has created, or has taken over, and that is not handed over to
     /// someone else. A client comes before what descends from it.
     pub fn leftovers(&self, user: UserId) -> Vec<Leftover> {
+        let mut found = self.leftovers_with_deleted(user);
+        found.retain(|leftover| !self.is_restorable(&leftover.entity));
+        found
+    }
+
+    /// Like [`Self::leftovers`], including the deleted nodes that can be restored.
+    pub(crate) fn leftovers_with_deleted(&self, user: UserId) -> Vec<Leftover> {
         let is_own = |row: &CreatorRow| {
             let owner = row.entity.parse().ok().and_then(|entity| self.user_of(&entity));
             let has_seen = row.seen_by_id == Some(user.0)
@@ -163,7 +185,7 @@ impl State {
                 .filter(|candidate| exists && matches!(candidate, Entity::Client(_)));
             let children = self.creators.children(&row.entity);
             due.extend(children.map(|child| (child, through.clone().or_else(|| client.clone()))));
-            if exists {
+            if exists || self.is_restorable(&entity) {
                 found.push(Leftover {
                     is_personal: self.user_of(&entity) == Some(user),
                     entity,

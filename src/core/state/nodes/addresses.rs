@@ -111,7 +111,8 @@ impl Txn<'_> {
     }
 
     /// Returns the first free address of a pool, from the free address `first` on, around which
-    /// `gap` finds no range to skip. It lies in an approved subnet only if there is no other.
+    /// `gap` finds no range to skip. It belongs to a deleted node, or lies in an approved subnet,
+    /// only if there is no other.
     pub(crate) fn first_outside(
         &self,
         pool: Pool,
@@ -132,7 +133,11 @@ impl Txn<'_> {
             }
             Some(candidate)
         };
-        search(&|ip| self.state.subnet_around(ip).or_else(|| gap(ip))).or_else(|| search(&gap))
+        let routed = |ip: IpAddr| self.state.subnet_around(ip).or_else(|| gap(ip));
+        let held = |ip: IpAddr| self.state.journal.holds_address(ip).then(|| IpNet::from(ip));
+        let has_journal = !self.state.journal.rows.is_empty();
+        let unused = if has_journal { search(&|ip| routed(ip).or_else(|| held(ip))) } else { None };
+        unused.or_else(|| search(&routed)).or_else(|| search(&gap))
     }
 }
 

@@ -51,10 +51,16 @@ impl Txn<'_> {
     /// finds its node by machine key and user.
     pub(crate) fn move_node(&mut self, op: &MoveNode) -> OpResult {
         let node = self.existing_node(NodeId(op.node_id))?;
-        let user_id = Some(self.existing_user(UserId(op.user_id))?.id);
+        let user = self.existing_user(UserId(op.user_id))?.id;
         if node.is_tagged() {
             return Err(refuse(RefusalCode::Precondition, reason::tagged_node_without_user()));
         }
+        self.assign_node(node, user)
+    }
+
+    /// Stores a node without tags as the node of this user.
+    pub(crate) fn assign_node(&mut self, node: Node, user: UserId) -> OpResult {
+        let user_id = Some(user);
         let other = self.state.node_by_machine_and_user(node.machine_key, user_id);
         if let Some(id) = other.map(|other| other.id).filter(|id| *id != node.id) {
             return Err(refuse(RefusalCode::Precondition, reason::user_has_node_on_device(id)));
@@ -67,11 +73,11 @@ impl Txn<'_> {
         self.put_node(Node { user_id, ..node });
         if is_moved {
             self.edit_creation(&Entity::Node(id), |row| {
-                (row.person_id, row.handed_over) = (Some(op.user_id), true)
+                (row.person_id, row.handed_over) = (Some(user.0), true)
             });
             self.record_grant(id, Approval::Identity);
         }
-        Ok(done(op.node_id))
+        Ok(done(id.0))
     }
 
     pub(crate) fn set_node_expiry(&mut self, op: &SetNodeExpiry) -> OpResult {

@@ -44,6 +44,12 @@ impl State {
             .is_some_and(|node| node.revoked.contains(&Entity::Node(id).to_string()))
     }
 
+    /// Returns true if a later entry expires the node, or revokes it or one of its approvals.
+    pub(crate) fn awaits_revocation(&self, id: NodeId) -> bool {
+        self.pending_change(id)
+            .is_some_and(|node| !node.revoked.is_empty() || node.expired_at_ms.is_some())
+    }
+
     fn pending_change(&self, id: NodeId) -> Option<&PendingNode> {
         let nodes = &self.pending_nodes.get(&(id.0 / BLOCK_NODES))?.nodes;
         nodes.get(nodes.binary_search_by_key(&id.0, |node| node.node_id).ok()?)

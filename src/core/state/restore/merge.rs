@@ -168,10 +168,11 @@ impl<'a> Merge<'a> {
         older.zip(newer)
     }
 
-    /// Returns true if a deleted node comes back. It needs its user.
+    /// Returns true if a deleted node comes back. It needs its user, and a stolen one must be named.
     pub(super) fn revives(&self, id: NodeId) -> bool {
         self.undelete.includes("node", id.0)
             && self.newer.node(id).is_none()
+            && (!self.newer.stolen_nodes.contains_key(&id) || self.undelete.names("node", id.0))
             && self.older.node(id).is_some_and(|node| {
                 node.user_id.is_none_or(|user| {
                     self.newer.user(user).is_some() || self.undelete.includes("user", user.0)

@@ -2,13 +2,15 @@
 
 use std::net::IpAddr;
 
-use hydrascale_proto::state::v1::{Attribute, DeleteService};
+use hydrascale_proto::state::v1::{Attribute, DeleteService, JournalRow, StolenNodeRow};
 use hydrascale_types::NodeId;
 
-use super::merge::{Merge, Restorable, has_lost};
+use super::merge::{Merge, Restorable, has_lost, plain_writes};
 use crate::apply::txn::Txn;
 use crate::tables::index::addresses;
-use crate::{AttributeKind, Node, NodeAttributes, PathsVersion, SERVICES_MAX, Service, State};
+use crate::{
+    AttributeKind, Entity, Node, NodeAttributes, PathsVersion, SERVICES_MAX, Service, State,
+};
 
 impl Restorable for Node {
     fn find(state: &State, id: &NodeId) -> Option<Self> {
@@ -129,11 +131,47 @@ fn revive(node: Node, txn: &mut Txn<'_>) -> bool {
         && txn.check_imported_node(&node).is_ok();
     if is_valid {
         txn.change.revived_nodes = true;
+        let entity = Entity::Node(node.id);
         // The time in which the node was deleted must not count as absence.
         let last_seen = node.last_seen.map(|_| txn.now());
         txn.put_node(Node { paths_version: PathsVersion::default(), last_seen, ..node });
+        txn.revoke_deleted(&entity);
     }
     is_valid
+}
+
+impl Restorable for StolenNodeRow {
+    fn find(state: &State, id: &NodeId) -> Option<Self> {
+        state.stolen_nodes.get(id).copied()
+    }
+
+    fn merged(_: Option<Self>, newer: Option<Self>, _: &mut Merge<'_>) -> Option<Self> {
+        newer
+    }
+
+    plain_writes!();
+}
+
+/// The journal of a backup has missed the later revocations, so none of it stays.
+impl Restorable for JournalRow {
+    const MERGES_EQUAL_ROWS: bool = true;
+
+    fn find(state: &State, id: &u64) -> Option<Self> {
+        state.journal.rows.get(id).map(|change| Self::clone(change))
+    }
+
+    fn merged(_: Option<Self>, _: Option<Self>, _: &mut Merge<'_>) -> Option<Self> {
+        None
+    }
+
+    fn restore(self, _: &mut Txn<'_>) -> bool {
+        false
+    }
+
+    fn remove(self, txn: &mut Txn<'_>) -> bool {
+        txn.delete_change(self.id);
+        true
+    }
 }
 
 impl Restorable for Service {

@@ -46,6 +46,8 @@ pub(super) static RULES: [Rule; TABLE_COUNT] = [
     Rule::merged::<v1::ReservationRow>(),
     Rule::merged::<ExtraRecords>(),
     Rule::merged::<v1::OriginRow>(),
+    Rule::merged::<v1::StolenNodeRow>(),
+    Rule::revocable::<v1::JournalRow>(),
     // Other tailnets, and short-lived credentials.
     Rule::revocable::<v1::TailnetEntry>(),
     Rule::revocable::<v1::OauthTokenRow>(),

@@ -18,7 +18,12 @@ pub struct InvalidUndelete(String);
 
 impl Undelete {
     pub(super) fn includes(&self, kind: &'static str, id: u64) -> bool {
-        self.0.contains(&(kind, None)) || self.0.contains(&(kind, Some(id)))
+        self.0.contains(&(kind, None)) || self.names(kind, id)
+    }
+
+    /// Returns true if the object is selected by its ID.
+    pub(super) fn names(&self, kind: &'static str, id: u64) -> bool {
+        self.0.contains(&(kind, Some(id)))
     }
 }
 

@@ -44,21 +44,35 @@ impl Txn<'_> {
                 own.filter(|_| matches!(right, Right::OwnNodesOr(_))).ok_or(refusal)?;
         }
         let outer = self.caller.replace(caller);
-        let result = self.dispatch(op);
-        let caller = std::mem::replace(&mut self.caller, outer);
-        let done = result?;
-        if let Some(caller) = caller.filter(|caller| caller.entity.is_some()) {
-            let states = (&before, &*self.state);
-            let lack = |entity| caller.lack(entity, op, states);
-            if let Some(reason) = caller.touched.iter().find_map(lack) {
+        let result =
+            self.dispatch(op).and_then(|done| self.check_caller(op, &before).map(|()| done));
+        self.caller = outer;
+        result
+    }
+
+    /// Compares the caller's authority with everything that was touched since the last check.
+    pub(crate) fn check_caller(&mut self, op: &Op, before: &State) -> Result<(), Refusal> {
+        if let Some(caller) = self.caller.as_ref().filter(|caller| caller.entity.is_some()) {
+            let states = (before, &*self.state);
+            if let Some(reason) =
+                caller.touched.iter().find_map(|entity| caller.lack(entity, op, states))
+            {
                 return Err(forbidden(reason));
             }
             decisions::check_services(&caller.authority, op, states).map_err(forbidden)?;
         }
-        Ok(done)
+        self.clear_touched();
+        Ok(())
     }
 
-    fn identify(&self, caller: &v1::Caller, actor: &str) -> Result<Caller, Refusal> {
+    /// Forgets the touched entities, after they were checked or rolled back.
+    pub(crate) fn clear_touched(&mut self) {
+        if let Some(caller) = &mut self.caller {
+            caller.touched.clear();
+        }
+    }
+
+    pub(crate) fn identify(&self, caller: &v1::Caller, actor: &str) -> Result<Caller, Refusal> {
         let ended = || forbidden(reason::caller_ended());
         let credential = caller.credential.as_ref();
         if credential.is_some() && self.state.is_closed() {
@@ -80,7 +94,7 @@ impl Txn<'_> {
     }
 
     /// Returns the entity behind a credential that has not expired.
-    fn entity_of(&self, credential: &Credential) -> Option<Entity> {
+    pub(crate) fn entity_of(&self, credential: &Credential) -> Option<Entity> {
         let entity = match credential {
             Credential::UserId(id) => Entity::User(UserId(*id)),
             Credential::ApiKeyId(id) => Entity::ApiKey(*id),

@@ -146,14 +146,23 @@ impl Txn<'_> {
             Some(approved) => service.decisions.insert(node.id, approved),
             None => service.decisions.remove(&node.id),
         };
-        if service.decisions.len() > DECISIONS_MAX {
-            return unmet(reason::too_many_service_hosts(DECISIONS_MAX));
-        }
-        self.store_service(service);
+        self.store_decisions(service)?;
         if is_new {
             self.record_creation(&Entity::Approval(node.id, Approval::Host(op.name.clone())), None);
         }
         Ok(done(op.node_id))
+    }
+
+    /// Stores a service whose decisions have changed, unless they are too many.
+    pub(crate) fn store_decisions(&mut self, service: Service) -> Result<(), Refusal> {
+        if service.decisions.len() > DECISIONS_MAX {
+            return Err(refuse(
+                RefusalCode::Precondition,
+                reason::too_many_service_hosts(DECISIONS_MAX),
+            ));
+        }
+        self.store_service(service);
+        Ok(())
     }
 
     pub(crate) fn report_services(&mut self, op: &ReportServices) -> OpResult {

@@ -28,6 +28,23 @@ impl Service {
             decisions: Default::default(),
         })
     }
+
+    /// Encodes everything but the decisions.
+    pub(crate) fn to_definition(&self) -> ServiceDefinition {
+        let annotation = |(key, value): (&String, &String)| ServiceAnnotation {
+            key: key.clone(),
+            value: value.clone(),
+        };
+        ServiceDefinition {
+            name: self.name.clone(),
+            addresses: self.addresses.iter().map(ToString::to_string).collect(),
+            display_name: self.display_name.clone(),
+            comment: self.comment.clone(),
+            annotations: self.annotations.iter().map(annotation).collect(),
+            ports: self.ports.clone(),
+            tags: self.tags.clone(),
+        }
+    }
 }
 
 impl Codec for Service {
@@ -38,20 +55,8 @@ impl Codec for Service {
             let decided = self.decisions.iter().filter(|(_, decision)| **decision == approved);
             decided.map(|(id, _)| id.0).collect()
         };
-        let annotation = |(key, value): (&String, &String)| ServiceAnnotation {
-            key: key.clone(),
-            value: value.clone(),
-        };
         encode(&ServiceRow {
-            definition: Some(ServiceDefinition {
-                name: self.name.clone(),
-                addresses: self.addresses.iter().map(ToString::to_string).collect(),
-                display_name: self.display_name.clone(),
-                comment: self.comment.clone(),
-                annotations: self.annotations.iter().map(annotation).collect(),
-                ports: self.ports.clone(),
-                tags: self.tags.clone(),
-            }),
+            definition: Some(self.to_definition()),
             approved_hosts: hosts(true),
             refused_hosts: hosts(false),
         })

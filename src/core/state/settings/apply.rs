@@ -2,7 +2,7 @@
 
 use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{
-    ChangeSettings, OverrideSettings, OverridesRow, Refusal, SetDeviceApproval,
+    ChangeSettings, OverrideSettings, OverridesRow, Refusal, SavedSetting, SetDeviceApproval,
 };
 
 use crate::apply::result::{OpResult, done, forbidden, invalid};
@@ -67,6 +67,30 @@ impl Txn<'_> {
             self.put(row);
         }
         Ok(done(0))
+    }
+
+    /// Gives a setting the values that it had before a change.
+    pub(crate) fn restore_setting(
+        &mut self,
+        key: &str,
+        saved: SavedSetting,
+    ) -> Result<(), Refusal> {
+        let setting = known_setting(key)?;
+        self.authorize_setting(setting)?;
+        let mut row = (*self.state.overrides).clone();
+        if saved.operator_limit != self.state.saved_setting(setting).operator_limit {
+            if !self.is_operator() {
+                return Err(forbidden(reason::setting_of_operator(setting.key())));
+            }
+            store(&mut row.operator_limits, setting, saved.operator_limit);
+            // The value is compared with the stored limit.
+            self.put(row.clone());
+        }
+        self.set_api_value(&mut row, setting, saved.value)?;
+        if row != *self.state.overrides {
+            self.put(row);
+        }
+        Ok(())
     }
 
     fn authorize_setting(&self, setting: Setting) -> Result<(), Refusal> {

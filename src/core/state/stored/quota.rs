@@ -31,6 +31,8 @@ const SELF_LIMITING: &[usize] = &[
     // These evict rows, or their rows expire.
     v1::AuditRow::POSITION,
     v1::EventRow::POSITION,
+    v1::JournalRow::POSITION,
+    v1::StolenNodeRow::POSITION,
     v1::SignInRow::POSITION,
     v1::CliLoginRow::POSITION,
     v1::RestorePartRow::POSITION,

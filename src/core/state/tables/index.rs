@@ -55,7 +55,13 @@ impl<K: Ord + Clone, V: Ord + Clone + Default> OrdMultimap<K, V> {
 
     /// Returns the values of a key in order. `V::default()` must be the smallest value.
     pub(crate) fn get(&self, key: K) -> impl Iterator<Item = &V> + '_ {
-        let from = (key.clone(), V::default());
+        self.get_from(key, V::default())
+    }
+
+    /// Returns the values of a key in order, from `first` on.
+    #[inline]
+    pub(crate) fn get_from(&self, key: K, first: V) -> impl Iterator<Item = &V> + '_ {
+        let from = (key.clone(), first);
         self.0.range(from..).take_while(move |(k, _)| *k == key).map(|(_, value)| value)
     }
 

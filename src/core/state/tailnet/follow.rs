@@ -30,7 +30,7 @@ impl State {
         if self.entry() != Some(entry) {
             txn.change.tailnets.insert(self.id());
         }
-        let result = txn.run_step("", |txn| {
+        let result = txn.run_step("", |txn, _| {
             let result = txn.follow(self, first, set_time);
             if followers > 1 {
                 // Even one deadline can cost far more than the share, so ticks process them.

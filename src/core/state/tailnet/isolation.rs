@@ -50,7 +50,7 @@ impl Txn<'_> {
 }
 
 /// Returns the operation inside an audited one, and any other operation itself.
-fn inner(op: &Op) -> &Op {
+pub(crate) fn inner(op: &Op) -> &Op {
     let Op::Audited(audited) = op else {
         return op;
     };

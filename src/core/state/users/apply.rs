@@ -100,7 +100,7 @@ impl Txn<'_> {
         self.state.user(id).map(|user| (**user).clone()).ok_or_else(missing)
     }
 
-    fn check_local_name(&self, name: &str) -> Result<(), Refusal> {
+    pub(crate) fn check_local_name(&self, name: &str) -> Result<(), Refusal> {
         names::check_user_name(name)?;
         if self.state.users_by_name(name).any(|user| user.provider.is_empty()) {
             return Err(refuse(RefusalCode::AlreadyExists, reason::user_name_taken(name)));
@@ -110,7 +110,7 @@ impl Txn<'_> {
 
     /// Validates a user of an identity provider. The name may be empty; the provider ID must be
     /// unique.
-    fn check_provider_id(&self, name: &str, provider_id: &str) -> Result<(), Refusal> {
+    pub(crate) fn check_provider_id(&self, name: &str, provider_id: &str) -> Result<(), Refusal> {
         if !name.is_empty() {
             names::check_user_name(name)?;
         }

@@ -24,7 +24,8 @@ impl State {
     /// Returns the kind by which an off-boarding decides about an entity.
     pub fn kind_of_leftover(&self, entity: &Entity) -> &'static str {
         let has_user = matches!(entity, Entity::Node(id) | Entity::Approval(id, Approval::Identity)
-            if self.node(*id).is_some_and(|node| !node.is_tagged()));
+            if self.node(*id).is_some_and(|node| !node.is_tagged())
+                || self.deleted_node(*id).is_some_and(|node| !node.row.is_tagged()));
         if has_user { USER_NODE } else { entity.kind() }
     }
 }
@@ -35,6 +36,11 @@ impl Txn<'_> {
         let mut entities = self.state.descendants(&stolen);
         self.work.add(entities.len() * ITEM_STEPS);
         entities.retain(|entity| op.with_nodes || entity.is_credential());
+        if op.with_nodes && !self.state.journal.rows.is_empty() {
+            for entity in self.state.recorded_descendants(&stolen) {
+                self.revoke_deleted(&entity);
+            }
+        }
         // The rows of the descendants keep that of the credential.
         self.revoke_entities(std::iter::once(&stolen).chain(&entities))?;
         Ok(done(0))
@@ -70,7 +76,7 @@ impl Txn<'_> {
     pub(crate) fn offboard_user(&mut self, op: &OffboardUser) -> OpResult {
         let user = self.existing_user(UserId(op.user_id))?.id;
         self.work.add(self.state.creators.rows.len() * ITEM_STEPS);
-        let leftovers = self.state.leftovers(user);
+        let leftovers = self.state.leftovers_with_deleted(user);
         self.check_offboarding(op, &leftovers)?;
         self.set_user_suspended(&SetUserSuspended {
             user_id: user.0,
@@ -91,6 +97,10 @@ impl Txn<'_> {
                     self.hand_over(&entity, op.successor_id);
                     kept.insert(entity);
                 }
+                // A deleted node needs no decision, and is revoked without one.
+                Some(true) if self.state.is_restorable(&entity) => {
+                    self.hand_over(&entity, op.successor_id)
+                }
                 None if has_choice => {
                     let reason =
                         reason::leftover_undecided(&entity, self.state.kind_of_leftover(&entity));
@@ -99,6 +109,8 @@ impl Txn<'_> {
                 Some(_) | None => revoked.push(entity),
             }
         }
+        self.revoke_deleted_nodes_of(user);
+        revoked.iter().for_each(|entity| self.revoke_deleted(entity));
         self.revoke_entities(&revoked)?;
         Ok(done(user.0))
     }

@@ -24,6 +24,7 @@ impl Txn<'_> {
         self.cancel_sign_ins(&user);
         if denial == RefreshDenial::Token {
             self.expire_node_keys(user.id);
+            self.expire_deleted_nodes_of(user.id);
         }
         let user_id = self.put_changed_user(User { denial, ..user });
         self.set_suspended_by_provider(user_id, true)

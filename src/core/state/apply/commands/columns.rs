@@ -9,6 +9,7 @@
 //! | right | [`Right`] | `by(f)`, with `fn f(&Message, level: u32) -> Right` |
 //! | queue | [`Queue`] | `by(f)`, with `fn f(&Message) -> Queue` |
 //! | savepoint | [`SavepointUse`] | |
+//! | undo | [`Undoable`] | `by(f)`, with `fn f(&Message) -> Undoable` |
 
 use crate::rights::{Area, Rights};
 
@@ -83,6 +84,19 @@ pub(crate) enum SavepointUse {
     Shared,
 }
 
+/// Whether an undo can revert a command. The fields that it changes must be in `undo/fields.rs`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Undoable {
+    /// It can, unless the command deletes an ephemeral node, a member's own node or a suspended user.
+    Yes,
+    /// It can, except for the effects that the text names.
+    Partly(&'static str),
+    /// It cannot, for this reason.
+    No(&'static str),
+    /// The leader proposes the command, which is reverted together with its cause.
+    FollowUp,
+}
+
 /// Evaluates a cell: calls the function in `by(..)` with the arguments, or returns the value.
 macro_rules! cell {
     (by($function:expr); $($argument:ident),+) => { $function($($argument),+) };
@@ -98,11 +112,12 @@ macro_rules! commands {
         $phase:ident,
         $right:ident $(($right_argument:expr))?,
         $queue:ident $(($queue_argument:expr))?,
-        $savepoint:ident;
+        $savepoint:ident,
+        $undo:ident $(($undo_argument:expr))?;
     )*) => {
         impl Txn<'_> {
             /// Calls the handler of an operation, without any checks.
-            pub(super) fn call_handler(&mut self, op: &Op) -> OpResult {
+            pub(crate) fn call_handler(&mut self, op: &Op) -> OpResult {
                 match op {
                     $(Op::$message(message) => self.$handler(message),)*
                 }
@@ -149,6 +164,15 @@ macro_rules! commands {
             pub fn of(op: &Op) -> Self {
                 match op {
                     $(Op::$message(_message) => cell!($queue $(($queue_argument))?; _message),)*
+                }
+            }
+        }
+
+        impl Undoable {
+            /// Returns whether an undo can revert an operation.
+            pub fn of(op: &Op) -> Self {
+                match op {
+                    $(Op::$message(_message) => cell!($undo $(($undo_argument))?; _message),)*
                 }
             }
         }

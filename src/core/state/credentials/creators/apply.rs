@@ -148,6 +148,7 @@ impl Txn<'_> {
         while let Some(entity) = due.pop() {
             if let Some(row) = self.state.creation(&entity).cloned()
                 && !self.exists(&entity)
+                && !self.state.is_restorable(&entity)
                 && !self.state.creators.has_children(&row.entity)
             {
                 due.extend(parents(&row).filter_map(|parent| parent.parse::<Entity>().ok()));

@@ -35,7 +35,7 @@ impl Routers {
     fn steps(&mut self, now: Timestamp, op: impl Into<Op>) -> u64 {
         let ctx = ApplyContext { index: 100, now, level: LEVEL_0_2 };
         let mut txn = Txn::new(self.0.clone(), &ctx);
-        let result = txn.run_step("", |txn| txn.dispatch(&op.into()));
+        let result = txn.run_step("", |txn, _| txn.dispatch(&op.into()));
         assert!(matches!(result, v1::outcome::Result::Done(_)), "{result:?}");
         let steps = txn.work.usage();
         self.0 = txn.finish().0;

@@ -1,0 +1,211 @@
+//! Undo: a journal of the fields that administrators have changed, with their former values.
+//!
+//! A deletion is such a change, so restoring a node or a user is an undo. Decisions:
+//! `undo/DESIGN.md`.
+
+mod apply;
+mod fields;
+mod nodes;
+pub(crate) mod plan;
+mod policy;
+mod record;
+mod revocations;
+#[cfg(test)]
+mod tests;
+mod users;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hydrascale_proto::state::v1::{FieldKind, JournalRow, SavedNode, SavedUser, TrimJournal};
+use hydrascale_types::{MachineKey, NodeId, Timestamp, UserId};
+use imbl::{OrdMap, OrdSet};
+
+use self::fields::{Field, former};
+use crate::tables::index::OrdMultimap;
+use crate::tables::{Codec, row_bytes};
+use crate::{Entity, Node, RunningTime, State, User};
+
+/// Running time for which a change can be undone.
+pub const UNDO_RETENTION: Duration = Duration::from_hours(7 * 24);
+
+/// Deleted node or user that is still in the journal.
+#[derive(Clone, Debug)]
+pub struct Deleted<T> {
+    /// ID of the change whose undo restores it.
+    pub change: u64,
+    /// Time of the deletion.
+    pub deleted_at: Timestamp,
+    /// Row at that time.
+    pub row: T,
+}
+
+/// Rows and indexes of the journal.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Journal {
+    pub(crate) rows: OrdMap<u64, Arc<JournalRow>>,
+    index: OrdMultimap<Key, u64>,
+    share_bytes: OrdMap<Share, u64>,
+    shares_by_bytes: OrdSet<(u64, Share)>,
+}
+
+/// Value by which changes are found. All from `Device` on describe a deleted node.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Key {
+    Field(Field),
+    Record(u64),
+    Share(Share),
+    DeletedUser(UserId),
+    DeletedNode(NodeId),
+    Device(MachineKey),
+    Owner(UserId),
+    Address(IpAddr),
+}
+
+/// Changes that displace each other in a full journal.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Share {
+    author: String,
+    has_deletions: bool,
+}
+
+impl Share {
+    fn of(row: &JournalRow) -> Self {
+        let author = match row.person_id {
+            Some(id) => Entity::User(UserId(id)).to_string(),
+            None if row.is_automatic => "leader".to_owned(),
+            None => row.credential.clone(),
+        };
+        Self { author, has_deletions: is_deletion(row) }
+    }
+}
+
+impl Journal {
+    /// Returns the changes with this key, the oldest first.
+    fn find(&self, key: Key) -> impl Iterator<Item = &Arc<JournalRow>> {
+        self.index.get(key).filter_map(|id| self.rows.get(id))
+    }
+
+    /// Returns true if a deleted node would need this address to return.
+    pub(crate) fn holds_address(&self, address: IpAddr) -> bool {
+        !self.rows.is_empty() && self.index.contains_key(Key::Address(address))
+    }
+
+    fn count(&mut self, share: Share, removed: u64, added: u64) {
+        let old = self.share_bytes.remove(&share).unwrap_or(0);
+        self.shares_by_bytes.remove(&(old, share.clone()));
+        let new = (old + added).saturating_sub(removed);
+        if new > 0 {
+            self.share_bytes.insert(share.clone(), new);
+            self.shares_by_bytes.insert((new, share));
+        }
+    }
+}
+
+impl State {
+    /// Returns the changes that can be undone, the oldest first.
+    pub fn journal(&self) -> impl DoubleEndedIterator<Item = &JournalRow> {
+        self.journal.rows.values().map(Arc::as_ref)
+    }
+
+    /// Returns the IDs of the changes of an audit record that can still be undone.
+    pub fn changes_of_record(&self, record: u64) -> Vec<u64> {
+        self.journal.index.get(Key::Record(record)).copied().collect()
+    }
+
+    /// Returns the deleted nodes of the journal, in the order of their deletion.
+    pub fn deleted_nodes(&self) -> impl Iterator<Item = Deleted<Node>> {
+        self.journal().filter_map(|change| self.as_deleted_node(change))
+    }
+
+    /// Returns the deleted node with this ID.
+    pub fn deleted_node(&self, id: NodeId) -> Option<Deleted<Node>> {
+        self.as_deleted_node(self.journal.find(Key::DeletedNode(id)).last()?)
+    }
+
+    /// Returns the deleted users of the journal, in the order of their deletion.
+    pub fn deleted_users(&self) -> impl Iterator<Item = Deleted<User>> {
+        self.journal().filter_map(|change| self.as_deleted_user(change))
+    }
+
+    /// Returns the deleted user with this ID.
+    pub fn deleted_user(&self, id: UserId) -> Option<Deleted<User>> {
+        self.as_deleted_user(self.journal.find(Key::DeletedUser(id)).last()?)
+    }
+
+    /// Returns true for a deleted node of the journal, and for its approvals.
+    pub fn is_restorable(&self, entity: &Entity) -> bool {
+        matches!(entity, Entity::Node(id) | Entity::Approval(id, _)
+            if self.journal.index.contains_key(Key::DeletedNode(*id)) && self.node(*id).is_none())
+    }
+
+    /// Returns the command that deletes the changes beyond [`UNDO_RETENTION`], if there are any.
+    pub fn journal_trim_command(
+        &self,
+        running_time: &RunningTime,
+        now: Timestamp,
+    ) -> Option<TrimJournal> {
+        let cutoff = running_time.cutoff(UNDO_RETENTION)?;
+        // A change from a clock that was ahead is deleted together with the next one.
+        let dated = self.journal().filter(|change| change.at_ms <= now.unix_ms());
+        let last = dated.take_while(|change| change.at_ms < cutoff.unix_ms()).last()?;
+        Some(TrimJournal { before_id: last.id + 1 })
+    }
+
+    fn as_deleted_node(&self, change: &JournalRow) -> Option<Deleted<Node>> {
+        let node = Node::from_message(saved_node(change)?.node?).ok()?;
+        self.node(node.id).is_none().then(|| deleted(change, node))
+    }
+
+    fn as_deleted_user(&self, change: &JournalRow) -> Option<Deleted<User>> {
+        let user = User::from_message(saved_user(change)?.user?).ok()?;
+        self.user(user.id).is_none().then(|| deleted(change, user))
+    }
+
+    pub(crate) fn index_journal(
+        &mut self,
+        id: &u64,
+        old: Option<&JournalRow>,
+        new: Option<&JournalRow>,
+    ) {
+        if let Some(row) = old {
+            keys(row).into_iter().for_each(|key| self.journal.index.remove(key, *id));
+            self.journal.count(Share::of(row), row_bytes(old), 0);
+        }
+        if let Some(row) = new {
+            keys(row).into_iter().for_each(|key| self.journal.index.insert(key, *id));
+            self.journal.count(Share::of(row), 0, row_bytes(new));
+        }
+    }
+}
+
+fn keys(change: &JournalRow) -> Vec<Key> {
+    let mut keys = vec![Key::Field(Field::of(change)), Key::Share(Share::of(change))];
+    keys.extend(change.records.iter().copied().map(Key::Record));
+    keys.extend(saved_user(change).map(|_| Key::DeletedUser(UserId(change.object_id))));
+    if let Some(node) = saved_node(change).and_then(|saved| saved.node) {
+        keys.push(Key::DeletedNode(NodeId(node.id)));
+        keys.extend(MachineKey::from_slice(&node.machine_key).map(Key::Device));
+        keys.extend(node.user_id.map(UserId).map(Key::Owner));
+        keys.extend(node.ipv4.parse().ok().map(Key::Address));
+        keys.extend(node.ipv6.parse().ok().map(Key::Address));
+    }
+    keys
+}
+
+fn is_deletion(change: &JournalRow) -> bool {
+    matches!(change.kind(), FieldKind::Node | FieldKind::User) && change.after.is_none()
+}
+
+fn saved_node(change: &JournalRow) -> Option<SavedNode> {
+    if change.kind() == FieldKind::Node { former(change) } else { None }
+}
+
+fn saved_user(change: &JournalRow) -> Option<SavedUser> {
+    if change.kind() == FieldKind::User { former(change) } else { None }
+}
+
+fn deleted<T>(change: &JournalRow, row: T) -> Deleted<T> {
+    Deleted { change: change.id, deleted_at: Timestamp::from_unix_ms(change.at_ms), row }
+}

@@ -1,0 +1,262 @@
+//! Planning of an undo: it runs on a copy of the state, to find its conflicts and to split it into
+//! commands that fit into log entries.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hydrascale_machine::LEVEL_0_2;
+use hydrascale_proto::state::v1::{
+    Caller, FieldKind, JournalRow, PolicyReferences, Quota, Refusal, RefusalCode, Undo,
+};
+use hydrascale_types::{NodeId, NodeKey, Timestamp};
+
+use super::apply::conflict;
+use super::fields::{Field, Object};
+use super::{is_deletion, policy};
+use crate::apply::txn::Txn;
+use crate::apply::work::OPERATION_STEPS_MAX;
+use crate::rights::Area;
+use crate::settings::Setting;
+use crate::{ApplyContext, QUOTAS, State, reason};
+
+/// Work after which the next command starts: about 2,000 restored nodes.
+const COMMAND_STEPS: u64 = OPERATION_STEPS_MAX / 2;
+/// Number of attempts to revert a change. An older change may free the name that it needs.
+const PASSES: usize = 3;
+
+/// Input of [`State::plan_undo`].
+pub struct UndoRequest<'a> {
+    /// IDs of changes in the journal, in any order.
+    pub changes: &'a [u64],
+    /// References of the text that [`State::undo_policy`] returns.
+    pub policy_references: Option<PolicyReferences>,
+    /// Caller who will propose the commands.
+    pub caller: &'a Caller,
+    /// Cluster time.
+    pub now: Timestamp,
+    /// Returns true for the node keys of other tailnets.
+    pub is_foreign: &'a dyn Fn(&NodeKey) -> bool,
+}
+
+/// Commands and expected result of an undo.
+#[derive(Debug, Default)]
+pub struct UndoPlan {
+    /// Commands to propose in order. They leave out the conflicts and the permanent changes.
+    pub commands: Vec<Undo>,
+    /// State after the commands.
+    pub state: State,
+    /// Nodes that return.
+    pub nodes: Vec<NodeId>,
+    /// Descriptions of the other fields that are reverted.
+    pub reverted: Vec<String>,
+    /// Changes that this caller cannot revert at present.
+    pub conflicts: Vec<Obstacle>,
+    /// Changes that nobody can revert.
+    pub permanent: Vec<Obstacle>,
+}
+
+/// Change that an undo leaves as it is.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Obstacle {
+    /// Description of the field, such as `name of node 7 (web)`.
+    pub subject: String,
+    /// Reason.
+    pub refusal: Refusal,
+}
+
+impl State {
+    /// Plans the undo of changes and of what has followed from them, the newest first.
+    ///
+    /// # Errors
+    /// The caller's credential is no longer valid.
+    pub fn plan_undo(&self, request: &UndoRequest<'_>) -> Result<UndoPlan, Refusal> {
+        let ctx = ApplyContext { index: 0, now: request.now, level: LEVEL_0_2 };
+        let mut txn = Txn::new(self.clone(), &ctx);
+        txn.is_foreign = request.is_foreign;
+        txn.caller = Some(txn.identify(request.caller, "")?);
+        let mut planner =
+            Planner { txn, commands: Vec::new(), started_at: 0, refused: BTreeMap::new() };
+        planner.revert_policy(request);
+        let open = request
+            .changes
+            .iter()
+            .copied()
+            .filter(|id| !planner.refused.contains_key(id))
+            .collect();
+        planner.revert(&open);
+        planner.revert(&follow_ups(self, &planner.commands));
+        Ok(planner.finish(self))
+    }
+}
+
+struct Planner<'a> {
+    txn: Txn<'a>,
+    commands: Vec<Undo>,
+    /// Work before the last command.
+    started_at: u64,
+    refused: BTreeMap<u64, Refusal>,
+}
+
+impl<'a> Planner<'a> {
+    fn revert_policy(&mut self, request: &UndoRequest<'_>) {
+        let all = Undo {
+            changes: request.changes.to_vec(),
+            policy_references: request.policy_references.clone(),
+        };
+        match self.attempt(|txn| txn.revert_policy(&all)) {
+            Ok(reverted) if reverted.is_empty() => {}
+            Ok(reverted) => self.commands.push(Undo { changes: Vec::from_iter(reverted), ..all }),
+            Err(refusal) => {
+                let changes = policy::revertible(&self.txn.state, request.changes);
+                self.refused.extend(changes.iter().map(|change| (change.id, refusal.clone())));
+            }
+        }
+    }
+
+    fn revert(&mut self, changes: &BTreeSet<u64>) {
+        for id in std::iter::repeat_n(changes, PASSES).flat_map(|ids| ids.iter().rev().copied()) {
+            if !self.txn.state.journal.rows.contains_key(&id) {
+                continue;
+            }
+            let usage = self.txn.work.usage();
+            match self.attempt(|txn| txn.revert_change(id)) {
+                Ok(()) => self.add(id, usage),
+                Err(refusal) => {
+                    self.started_at += self.txn.work.usage() - usage;
+                    self.refused.insert(id, refusal);
+                }
+            }
+        }
+    }
+
+    fn add(&mut self, id: u64, usage_before: u64) {
+        self.refused.remove(&id);
+        let fits = self.txn.work.usage() - self.started_at <= COMMAND_STEPS;
+        if let Some(command) = self.commands.last_mut().filter(|_| fits) {
+            command.changes.push(id);
+        } else {
+            self.commands.push(Undo { changes: vec![id], policy_references: None });
+            self.started_at = usage_before;
+        }
+    }
+
+    /// Runs a step completely or not at all.
+    fn attempt<T>(
+        &mut self,
+        step: impl FnOnce(&mut Txn<'a>) -> Result<T, Refusal>,
+    ) -> Result<T, Refusal> {
+        let before = self.txn.savepoint();
+        let result = step(&mut self.txn)
+            .and_then(|value| check_quotas(&before.state, &self.txn.state).map(|()| value));
+        if result.is_err() {
+            self.txn.roll_back(before);
+            self.txn.clear_touched();
+        }
+        result
+    }
+
+    fn finish(self, before: &State) -> UndoPlan {
+        let mut plan = UndoPlan { state: self.txn.state.into_inner(), ..UndoPlan::default() };
+        let mut nodes = BTreeSet::new();
+        let mut reverted = BTreeSet::new();
+        for change in changes_of(before, &self.commands) {
+            if change.kind() == FieldKind::Node && is_deletion(change) {
+                nodes.insert(NodeId(change.object_id));
+            } else {
+                reverted.insert(describe(before, change));
+            }
+        }
+        nodes.retain(|id| before.node(*id).is_none() && plan.state.node(*id).is_some());
+        for (id, refusal) in self.refused {
+            let Some(change) = before.journal.rows.get(&id) else { continue };
+            // The caller may not be allowed to read the name.
+            let subject = match (refusal.code() == RefusalCode::Forbidden, change.records.first()) {
+                (true, Some(record)) => format!("record {record}"),
+                (true, None) => "automatic change".to_owned(),
+                (false, _) => describe(before, change),
+            };
+            let is_permanent = refusal.reason == "undo_object_gone";
+            let list = if is_permanent { &mut plan.permanent } else { &mut plan.conflicts };
+            list.push(Obstacle { subject, refusal });
+        }
+        UndoPlan {
+            commands: self.commands,
+            nodes: Vec::from_iter(nodes),
+            reverted: Vec::from_iter(reverted),
+            ..plan
+        }
+    }
+}
+
+fn check_quotas(before: &State, after: &State) -> Result<(), Refusal> {
+    for (quota, name, _) in QUOTAS {
+        if let Some(max) = before.quota(quota)
+// Edits, such as those of the policy, can exceed this quota.
+&& (quota != Quota::StoredBytes || after.node_count() > before.node_count())
+            && after.usage(quota) > before.usage(quota).max(Some(max))
+        {
+            return Err(conflict(reason::quota_exceeded(name, max)));
+        }
+    }
+    Ok(())
+}
+
+fn changes_of<'a>(state: &'a State, commands: &'a [Undo]) -> impl Iterator<Item = &'a JournalRow> {
+    let ids = commands.iter().flat_map(|command| &command.changes);
+    ids.filter_map(|id| state.journal.rows.get(id)).map(AsRef::as_ref)
+}
+
+/// Returns the automatic changes that came after one of their causes, which the commands revert.
+fn follow_ups(state: &State, commands: &[Undo]) -> BTreeSet<u64> {
+    let reverted = BTreeSet::from_iter(changes_of(state, commands).map(|change| change.id));
+    let mut earlier = BTreeSet::new();
+    let mut found = BTreeSet::new();
+    for change in state.journal() {
+        if reverted.contains(&change.id) {
+            earlier.insert(Field::of(change));
+        } else if change.is_automatic
+            && causes(state, change).iter().any(|cause| earlier.contains(cause))
+        {
+            found.insert(change.id);
+        }
+    }
+    found
+}
+
+/// Returns the fields that can cause an automatic change. The policy is not listed, because
+/// `SetPolicy::restores` withdraws its approvals.
+#[expect(clippy::wildcard_enum_match_arm, reason = "jobs change few fields")]
+fn causes(state: &State, change: &JournalRow) -> Vec<Field> {
+    let field = |kind, id| Field { kind, id, name: String::new() };
+    let setting =
+        |setting: Setting| Field { name: setting.key().to_owned(), ..field(FieldKind::Setting, 0) };
+    let node = change.object_id;
+    let user = state.node(NodeId(node)).and_then(|node| node.user_id).map_or(0, |id| id.0);
+    match change.kind() {
+        FieldKind::Node => vec![setting(Setting::PruneAfter)],
+        FieldKind::NodeName => vec![setting(Setting::ReuseNames)],
+        FieldKind::NodeRoutes => vec![
+            field(FieldKind::NodeOwner, node),
+            field(FieldKind::NodeApproval, node),
+            field(FieldKind::UserName, user),
+            field(FieldKind::UserRole, user),
+        ],
+        _ => Vec::new(),
+    }
+}
+
+/// Describes a field, with the name of its node or user if the scope of the field can read that.
+fn describe(state: &State, change: &JournalRow) -> String {
+    let field = Field::of(change);
+    let name = match field.place() {
+        (Object::Node(id), Area::Devices) => {
+            let deleted = || Some(state.deleted_node(id)?.row.given_name);
+            state.node(id).map(|node| node.given_name.clone()).or_else(deleted)
+        }
+        (Object::User(id), _) => {
+            let deleted = || Some(state.deleted_user(id)?.row.name);
+            state.user(id).map(|user| user.name.clone()).or_else(deleted)
+        }
+        _ => None,
+    };
+    name.map_or_else(|| field.to_string(), |name| format!("{field} ({name})"))
+}

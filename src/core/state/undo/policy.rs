@@ -1,0 +1,67 @@
+//! Undo of policy changes. The journal has hashes and version numbers; the history has the texts.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use hydrascale_proto::state::v1::{FieldKind, JournalRow, Refusal, SetPolicy, Undo};
+
+use crate::State;
+use crate::apply::txn::Txn;
+
+/// Policy with the same effect as none.
+const EMPTY_POLICY: &str = "{}";
+
+impl State {
+    /// Returns the policy that an undo of these changes sets, so that the proposer can validate it.
+    pub fn undo_policy(&self, changes: &[u64]) -> Option<&str> {
+        text_of(self, revertible(self, changes).last()?.object_id)
+    }
+}
+
+impl Txn<'_> {
+    /// Reverts the changes of the policy in one step, and returns their IDs.
+    pub(super) fn revert_policy(&mut self, op: &Undo) -> Result<BTreeSet<u64>, Refusal> {
+        let changes = revertible(&self.state, &op.changes);
+        let ids = BTreeSet::from_iter(changes.iter().map(|change| change.id));
+        if let Some(version) = changes.last().map(|change| change.object_id)
+            && let Some(text) = text_of(&self.state, version).map(str::to_owned)
+        {
+            self.run_for_caller(SetPolicy {
+                text,
+                author: self.caller.as_ref().map(|caller| caller.actor.clone()).unwrap_or_default(),
+                comment: format!("undo of version {}", version + 1),
+                references: op.policy_references.clone(),
+                restores: Some(version),
+                ..SetPolicy::default()
+            })?;
+        }
+        ids.iter().for_each(|id| self.delete_change(*id));
+        Ok(ids)
+    }
+}
+
+/// Returns the changes that lead back from the current policy to a stored one, the newest first.
+pub(super) fn revertible<'a>(state: &'a State, ids: &[u64]) -> Vec<&'a JournalRow> {
+    let selected =
+        BTreeSet::from_iter(ids).into_iter().rev().filter_map(|id| state.journal.rows.get(id));
+    let mut chain: Vec<&JournalRow> = Vec::new();
+    for change in selected.filter(|change| change.kind() == FieldKind::Policy) {
+        let expected =
+            chain.last().map_or_else(|| Some(current_hash(state)), |newer| newer.before.clone());
+        if change.after != expected {
+            break;
+        }
+        chain.push(change);
+    }
+    while chain.pop_if(|change| text_of(state, change.object_id).is_none()).is_some() {}
+    chain
+}
+
+pub(super) fn current_hash(state: &State) -> Bytes {
+    let text = state.policy().map_or(EMPTY_POLICY, |policy| &policy.text);
+    Bytes::copy_from_slice(blake3::hash(text.as_bytes()).as_bytes())
+}
+
+pub(super) fn text_of(state: &State, version: u64) -> Option<&str> {
+    if version == 0 { Some(EMPTY_POLICY) } else { Some(&state.policy_version(version)?.text) }
+}

@@ -1,0 +1,146 @@
+//! Revocations that reach deleted nodes, and the creators by which they find them.
+
+use hydrascale_proto::state::v1::{
+    DeleteStolenNode, FieldKind, JournalRow, Refusal, StolenNodeRow,
+};
+use hydrascale_types::{NodeId, UserId};
+
+use super::{Key, is_deletion, saved_node};
+use crate::apply::result::{OpResult, done, forbidden};
+use crate::apply::txn::Txn;
+use crate::apply::work::BYTES_PER_STEP;
+use crate::credentials::creators::parents;
+use crate::tables::codec::encode;
+use crate::{Entity, Node, State, reason};
+
+/// Maximum number of nodes that are remembered as stolen; as many as a tailnet has by default.
+const STOLEN_NODES_MAX: usize = 10_000;
+
+impl Txn<'_> {
+    pub(crate) fn delete_stolen_node(&mut self, op: &DeleteStolenNode) -> OpResult {
+        let id = NodeId(op.node_id);
+        let node = match self.state.deleted_node(id) {
+            Some(deleted) => deleted.row,
+            None => self.existing_node(id)?,
+        };
+        self.check_node_limit_of_caller(&node)?;
+        if self.state.node(id).is_some() {
+            self.delete_node_row(&node);
+        }
+        self.mark_stolen(id);
+        // The thief also has the keys of the device's earlier nodes.
+        for change in
+            Vec::from_iter(self.state.journal.find(Key::Device(node.machine_key)).cloned())
+        {
+            self.mark_stolen(NodeId(change.object_id));
+            self.delete_change(change.id);
+        }
+        Ok(done(op.node_id))
+    }
+
+    fn mark_stolen(&mut self, id: NodeId) {
+        let stolen = &self.state.stolen_nodes;
+        if stolen.contains_key(&id) {
+            return;
+        }
+        let is_full = stolen.len() >= STOLEN_NODES_MAX || self.exceeds_share::<StolenNodeRow>();
+        // Removing the newest node keeps a flood of new nodes from displacing the others.
+        if let Some(newest) = stolen.get_max().map(|(id, _)| *id).filter(|_| is_full) {
+            self.delete::<StolenNodeRow>(newest);
+        }
+        self.put(StolenNodeRow { node_id: id.0 });
+    }
+
+    /// Refuses a node outside the caller's users and tags. The usual check sees no deleted node.
+    pub(super) fn check_node_limit_of_caller(&self, node: &Node) -> Result<(), Refusal> {
+        let caller = self.authority();
+        if caller.includes(node.user_id, &node.tags) {
+            return Ok(());
+        }
+        Err(forbidden(reason::limit_excludes(format!("node {}", node.id), caller.limit_text())))
+    }
+
+    /// Makes the deletion of a node or a user permanent, or revokes an approval of a deleted node.
+    pub(crate) fn revoke_deleted(&mut self, entity: &Entity) {
+        if let Entity::Node(id) = entity {
+            self.delete_changes(Key::DeletedNode(*id));
+        } else if let Entity::User(id) = entity {
+            self.delete_changes(Key::DeletedUser(*id));
+        } else if let Entity::Approval(id, _) = entity
+            && self.state.journal.index.contains_key(Key::DeletedNode(*id))
+        {
+            self.edit_creation(entity, |row| row.ended = true);
+        }
+    }
+
+    /// Makes the deletions of a user's nodes permanent.
+    pub(crate) fn revoke_deleted_nodes_of(&mut self, user: UserId) {
+        self.delete_changes(Key::Owner(user));
+    }
+
+    /// Expires the keys of a user's deleted nodes.
+    pub(crate) fn expire_deleted_nodes_of(&mut self, user: UserId) {
+        let now_ms = self.now().unix_ms();
+        for change in Vec::from_iter(self.state.journal.find(Key::Owner(user)).cloned()) {
+            if let Some(mut saved) = saved_node(&change)
+                && let Some(node) = saved.node.as_mut().filter(|node| !node.expired_on_request)
+            {
+                node.expires_at_ms = Some(now_ms);
+                node.expired_on_request = true;
+                self.put(JournalRow { before: Some(encode(&saved)), ..JournalRow::clone(&change) });
+            }
+        }
+    }
+
+    /// Withdraws the approvals of a restored node that were revoked while it was deleted.
+    pub(super) fn apply_missed_revocations(&mut self, id: NodeId) -> Result<(), Refusal> {
+        let mut revoked = entities_of(&self.state, id);
+        revoked.retain(|entity| self.state.creation(entity).is_some_and(|row| row.ended));
+        // These are not decisions of the caller.
+        let caller = self.caller.take();
+        let result = revoked.iter().try_for_each(|approval| {
+            self.edit_creation(approval, |row| row.ended = false);
+            self.revoke_entity(approval)
+        });
+        self.caller = caller;
+        result
+    }
+
+    /// Stores the creators of a node again, after they were deleted with it.
+    pub(super) fn keep_creators(&mut self, id: NodeId, before: &State) {
+        let mut due = entities_of(before, id);
+        while let Some(entity) = due.pop() {
+            if let Some(row) = before.creation(&entity)
+                && self.state.creation(&entity).is_none()
+            {
+                due.extend(parents(row).filter_map(|parent| parent.parse::<Entity>().ok()));
+                self.put(row.clone());
+            }
+        }
+    }
+
+    fn delete_changes(&mut self, key: Key) {
+        for id in Vec::from_iter(self.state.journal.index.get(key).copied()) {
+            self.delete_change(id);
+        }
+    }
+
+    /// Deletes a change from the journal, with the creators that only it has needed.
+    pub(crate) fn delete_change(&mut self, id: u64) {
+        let Some(change) = self.state.journal.rows.get(&id).cloned() else { return };
+        self.work.add(change.before.as_ref().map_or(0, |value| value.len() / BYTES_PER_STEP));
+        self.delete::<JournalRow>(id);
+        if change.kind() == FieldKind::Node && is_deletion(&change) {
+            for entity in entities_of(&self.state, NodeId(change.object_id)) {
+                self.forget(entity);
+            }
+        }
+    }
+}
+
+/// Returns a node, and those of its approvals that have a creator.
+fn entities_of(state: &State, id: NodeId) -> Vec<Entity> {
+    let mut entities = state.creations_with_prefix(&format!("approval:{id}:"));
+    entities.push(Entity::Node(id));
+    entities
+}

@@ -1,0 +1,130 @@
+use super::*;
+use crate::testing::scim::{self, Status};
+use crate::testing::{done_id, refusal};
+
+#[test]
+fn a_restore_needs_the_scopes_and_the_tags_of_the_node() {
+    for (scopes, is_allowed) in [
+        (&["devices:routes"][..], false),
+        (&["devices:core"], false),
+        (&["devices:core", "devices:routes", "tag:b"], false),
+        (&["devices:core", "devices:routes", "tag:a"], true),
+    ] {
+        let mut net = tailnet();
+        net.ok(op::api_key(2, None, scopes));
+        net.ok(op::set_tags(1, &["tag:a"]));
+        net.ok(op::set_routes(1, &["10.0.0.0/24"]));
+        let changes = change(&mut net, op::delete_node(1));
+        assert!(!format!("{:?}", plan(&net, 2, &changes).conflicts).contains("host1"));
+        net.apply(op::with_key(2, v1::Undo { changes, policy_references: None }));
+        assert_eq!(net.state.node(NodeId(1)).is_some(), is_allowed, "{scopes:?}");
+    }
+}
+
+#[test]
+fn an_undo_gives_no_role_and_no_policy_beyond_the_caller() {
+    for command in [op::set_role(2, UserRole::Member), destroy_user(2), op::set_policy("{ }")] {
+        let mut net = tailnet();
+        net.ok(op::api_key(2, None, &["users"]));
+        net.ok(op::create_user("boss"));
+        net.ok(op::set_role(2, UserRole::Owner));
+        let changes = change(&mut net, command);
+        let applied = net.apply(op::with_key(2, v1::Undo { changes, policy_references: None }));
+        assert_eq!(refusal(&applied).0, v1::RefusalCode::Forbidden);
+    }
+}
+
+#[test]
+fn revocations_and_the_removals_of_members_are_not_recorded() {
+    for command in [
+        op::with_key(ADMIN, op::suspend(1, true)),
+        op::with_key(ADMIN, op::set_expiry(1, Some(0))),
+        op::with_key(ADMIN, v1::DeleteStolenNode { node_id: 1 }),
+        op::with_key(ADMIN, v1::DeletePreAuthKey { key_id: 1 }),
+        op::with_key(ADMIN, op::delete_node(3)),
+        op::with_caller(Credential::UserId(1), op::delete_node(1)),
+    ] {
+        let mut net = tailnet();
+        net.ok(v1::RegisterNode { ephemeral: true, ..registration_with(3, 3, proof_of("ann")) });
+        net.ok(command);
+        assert_eq!(net.state.journal().count(), 0);
+    }
+}
+
+#[test]
+fn a_later_revocation_reaches_a_deleted_node() {
+    let revocations: [Op; 4] = [
+        v1::DeleteStolenNode { node_id: 1 }.into(),
+        v1::DeleteStolenNode { node_id: 3 }.into(),
+        v1::RevokeStolen { credential: "auth-key:1".into(), with_nodes: true }.into(),
+        v1::OffboardUser { user_id: 1, ..Default::default() }.into(),
+    ];
+    for revocation in revocations {
+        let mut net = tailnet();
+        change_all(&mut net, [op::delete_node(1), op::delete_node(2)]);
+        net.ok(op::register(1, "ann"));
+        change(&mut net, op::delete_node(3));
+        net.ok(v1::DeletePreAuthKey { key_id: 1 });
+        net.ok(revocation.clone());
+        assert!(net.state.deleted_node(NodeId(1)).is_none(), "{revocation:?}");
+    }
+}
+
+#[test]
+fn a_node_returns_without_the_routes_that_a_revoked_key_has_approved() {
+    let mut net = tailnet();
+    net.ok(op::api_key(2, None, &[]));
+    net.ok(op::with_key(2, op::set_routes(1, &["10.0.0.0/24"])));
+    net.ok(op::with_key(2, op::delete_node(1)));
+    let changes = last_changes(&net);
+    net.ok(v1::RevokeStolen { credential: "api-key:2".into(), with_nodes: true });
+    undo(&mut net, ADMIN, &changes);
+    assert!(node(&net, 1).approved_routes.is_empty());
+}
+
+#[test]
+fn a_limited_key_cannot_make_the_deletion_of_another_node_permanent() {
+    let mut net = tailnet();
+    net.ok(op::api_key(2, None, &["devices:core", "tag:a"]));
+    change(&mut net, op::delete_node(1));
+    assert!(is_refused(&net.apply(op::with_key(2, v1::DeleteStolenNode { node_id: 1 }))));
+}
+
+#[test]
+fn a_user_whom_scim_has_deactivated_since_the_deletion_does_not_return() {
+    let mut net = tailnet();
+    let id = done_id(&net.ok(scim::login("s1", "eve", &[])));
+    let changes = change(&mut net, destroy_user(id));
+    net.ok(scim::user(1, 0, "s1", "eve", Status::Inactive));
+    assert_eq!(reasons(&undo(&mut net, ADMIN, &changes)), ["undo_user_deprovisioned"]);
+}
+
+#[test]
+fn a_backup_brings_a_stolen_node_back_only_if_it_is_named() {
+    let mut net = tailnet();
+    let backup = net.state.clone();
+    net.ok(v1::DeleteStolenNode { node_id: 1 });
+    for (selection, returns) in [("nodes", false), ("node:1", true)] {
+        let mut restored = backup.clone();
+        restored.carry_revocations(&net.state, &net.state, &selection.parse().unwrap(), net.now);
+        assert_eq!(restored.node(NodeId(1)).is_some(), returns);
+    }
+}
+
+#[test]
+fn a_flood_of_edits_does_not_displace_a_deletion() {
+    let mut net = tailnet();
+    change(&mut net, op::delete_node(1));
+    for number in 0..600 {
+        let domain = format!("{number}{}", "a".repeat(60_000));
+        let domains = vec![v1::SplitDomain { domain, servers: Vec::new() }];
+        let set = v1::DnsOverrides { split: Some(v1::SplitDns { domains }), ..Default::default() };
+        apply_unchecked(
+            &mut net,
+            LEVEL_0_2,
+            op::with_key(ADMIN, v1::OverrideDns { set: Some(set) }),
+        );
+    }
+    assert!(net.state.journal().count() < 600);
+    assert!(net.state.deleted_node(NodeId(1)).is_some());
+}
