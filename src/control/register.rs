@@ -393,12 +393,14 @@ impl Registration {
             // From here on no decision is missed, because the state is read afterwards.
             decided.as_mut().enable();
             let mut state = control.cluster().state();
-            let is_admitted = state.node_by_node_key(&self.request.node_key).is_some_and(|node| {
-                state
-                    .pending_login(auth_id.as_str())
-                    .is_some_and(|login| login.approved_node == Some(node.id))
-            });
-            if !is_admitted && !self.is_open(&state, &auth_id) {
+            // The node has been approved, or restored after its client started this login.
+            if let Some(node) = state.node_by_node_key(&self.request.node_key)
+                && node.machine_key == self.session.peer.machine_key
+                && !node.is_expired(control.now())
+            {
+                return Ok(answer::authorized(&state, node));
+            }
+            if !self.is_open(&state, &auth_id) {
                 // Rejected, expired, or started on another replica a moment ago.
                 let newest = control.cluster().linearizable().await;
                 state = newest.map_err(|error| Reply::unavailable(error.to_string()))?;

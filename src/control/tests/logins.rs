@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use hydrascale_cluster::AuditEvent;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_state::testing::op;
 use serde_json::json;
@@ -70,6 +71,33 @@ async fn a_client_that_waits_at_a_replica_that_is_cut_off_is_sent_elsewhere() {
     let waiting = session.post("/machine/register", &followup);
     let ((status, _), ()) = tokio::join!(waiting, cut_off);
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_that_restarted_while_its_node_was_deleted_needs_no_login_after_a_restore() {
+    let server = TestServer::start().await;
+    server.cluster.finalize_upgrade().await.unwrap();
+    let user = server.create_user("ann").await;
+    let client = TestClient::new(1);
+    let session = client.dial(&server).await;
+    let first = session.register(&client.register_request(json!({}))).await;
+    server.approve(first["AuthURL"].as_str().unwrap(), user).await;
+    let event = AuditEvent {
+        actor: "root".to_owned(),
+        source: None,
+        action: "node.delete".to_owned(),
+        target: String::new(),
+    };
+    server.cluster.propose_for(pb::Caller::default(), op::delete_node(1), &event).await.unwrap();
+
+    let begun = session.register(&client.register_request(json!({}))).await;
+    let followup = client.register_request(json!({ "Followup": begun["AuthURL"] }));
+    let mut response = std::pin::pin!(session.register(&followup));
+    assert!(tokio::time::timeout(Duration::from_secs(1), &mut response).await.is_err());
+    let changes = server.cluster.state().deleted_nodes().map(|deleted| deleted.change).collect();
+    let undo = pb::Undo { changes, policy_references: None };
+    server.cluster.propose_for(pb::Caller::default(), undo.into(), &event).await.unwrap();
+    assert_eq!(response.await["MachineAuthorized"], true);
 }
 
 #[tokio::test]
