@@ -36,6 +36,7 @@ mod schema;
 pub mod session;
 pub mod settings;
 pub mod tailnets;
+pub mod undo;
 pub mod users;
 pub mod v2;
 

@@ -45,6 +45,13 @@ pub const DELETE_NODE: Endpoint<NoBody, Empty, 1> =
         .parameters(&[NODE_ID])
         .for_limited_keys();
 
+pub const DELETE_STOLEN_NODE: Endpoint<NoBody, Empty, 1> =
+    Endpoint::v1(Delete, "/node/{id}/stolen", Write(Devices), "node.delete_stolen")
+        .sentence("removed", "remove % as stolen")
+        .openapi("deleteStolenNode", "Delete a node permanently, even if it is already deleted")
+        .parameters(&[NODE_ID])
+        .for_limited_keys();
+
 pub const PREVIEW_PRUNE: Endpoint<NoBody, PrunePreview> =
     Endpoint::v1(Get, "/node/prune", Read(Devices), "node.preview_prune")
         .openapi("previewPrune", "List the nodes that can be pruned")

@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use hydrascale_api_types::Permission::{
-    Any, Operate, Read, ReadKeys, ReadOwn, Write, WriteClients, WriteKeys, WriteOwn,
+    Any, Operate, Read, ReadKeys, ReadOwn, Undo, Write, WriteClients, WriteKeys, WriteOwn,
 };
 use hydrascale_api_types::Route;
 use hydrascale_cluster::{Attempt, AuditEvent};
@@ -102,7 +102,7 @@ pub(super) fn check_permission(caller: &Caller, route: &Route) -> Result<(), Api
             caller.person().map(drop)
         }
         ReadOwn(Some(_)) | WriteOwn(Some(_)) | Any | Read(_) | Write(_) | Operate(_) | ReadKeys
-        | WriteKeys | WriteClients => {
+        | WriteKeys | WriteClients | Undo => {
             caller.require(route.permission.rights_for(caller.rights()), route.action)
         }
     }
@@ -171,7 +171,10 @@ fn describe_target(attempt: &Attempt, action: &str, path: Option<&RawPathParams>
 }
 
 fn node(attempt: &Attempt, id: u64) -> Option<Arc<Node>> {
-    attempt.state_for([Part::Node(id)]).node(NodeId(id)).cloned()
+    let state = attempt.state_for([Part::Node(id)]);
+    // A deleted node can still be reported as stolen.
+    let deleted = || Some(Arc::new(state.deleted_node(NodeId(id))?.row));
+    state.node(NodeId(id)).cloned().or_else(deleted)
 }
 
 fn user(attempt: &Attempt, id: u64) -> Option<Arc<User>> {

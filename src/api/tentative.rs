@@ -8,7 +8,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use futures::FutureExt;
 use hydrascale_api_types::Permission::{
-    Any, Operate, Read, ReadKeys, ReadOwn, Write, WriteClients, WriteKeys, WriteOwn,
+    Any, Operate, Read, ReadKeys, ReadOwn, Undo, Write, WriteClients, WriteKeys, WriteOwn,
 };
 use hydrascale_api_types::{Method, Route};
 use hydrascale_cluster::Attempt;
@@ -25,7 +25,7 @@ const SMALL_TAILNET_ROWS_MAX: usize = 2000;
 /// Returns true if the only effect of a route is its commands.
 pub(super) const fn only_proposes(route: &Route) -> bool {
     match route.permission {
-        Any | Write(_) | WriteOwn(_) | WriteKeys | WriteClients => {
+        Any | Write(_) | WriteOwn(_) | WriteKeys | WriteClients | Undo => {
             !matches!(route.method, Method::Get)
         }
         Read(_) | ReadOwn(_) | ReadKeys | Operate(_) => false,

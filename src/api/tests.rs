@@ -14,7 +14,7 @@ pub(crate) mod permissions;
 mod policy;
 mod presence;
 mod prune;
-mod scopes;
+pub(crate) mod scopes;
 mod stale;
 mod tags;
 mod warnings;

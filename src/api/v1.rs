@@ -27,4 +27,5 @@ pub(crate) mod reservations;
 pub(crate) mod session;
 pub(crate) mod settings;
 pub(crate) mod tailnets;
+pub(crate) mod undo;
 pub(crate) mod users;

@@ -94,6 +94,11 @@ impl World {
                 dice.pick(nodes.map(|node| node.id.to_string()))
             }
             "user" => dice.pick(state.users().map(|user| user.id.to_string())),
+            "deleted-node" => dice.pick(state.deleted_nodes().map(|node| node.row.id.to_string())),
+            "deleted-user" => dice.pick(state.deleted_users().map(|user| user.row.id.to_string())),
+            "record" => {
+                dice.pick(state.journal().flat_map(|change| &change.records).map(u64::to_string))
+            }
             "user-name" => dice.pick(state.users().map(|user| user.name.clone())),
             "login" => {
                 let logins = state.pending_logins().filter(|login| login.approved_node.is_none());

@@ -1,6 +1,6 @@
 //! Permission of a route.
 
-use hydrascale_state::rights::Area::{AuthKeys, FederatedKeys, OauthKeys};
+use hydrascale_state::rights::Area::{Audit, AuthKeys, FederatedKeys, OauthKeys};
 use hydrascale_state::rights::{Area, Rights};
 
 use self::Permission::{Any, Operate, Read, ReadOwn, Write, WriteOwn};
@@ -28,6 +28,9 @@ pub enum Permission {
     WriteKeys,
     /// Like `Write` of OAuth clients or of federated identities.
     WriteClients,
+    /// Like `Write`, but the route only needs to read the audit log. Apply requires the rights for
+    /// each change that is reverted.
+    Undo,
 }
 
 impl Permission {
@@ -40,6 +43,7 @@ impl Permission {
             Self::ReadKeys => Rights::read(AuthKeys),
             Self::WriteKeys => Rights::write(AuthKeys),
             Self::WriteClients => Rights::write(OauthKeys),
+            Self::Undo => Rights::read(Audit),
         }
     }
 
@@ -48,7 +52,7 @@ impl Permission {
         let others = match self {
             Self::ReadKeys => [OauthKeys, FederatedKeys].map(Rights::read),
             Self::WriteKeys | Self::WriteClients => [OauthKeys, FederatedKeys].map(Rights::write),
-            Any | Read(_) | Write(_) | Operate(_) | ReadOwn(_) | WriteOwn(_) => {
+            Any | Read(_) | Write(_) | Operate(_) | ReadOwn(_) | WriteOwn(_) | Self::Undo => {
                 return self.rights();
             }
         };
@@ -58,6 +62,9 @@ impl Permission {
 
     /// Returns true if the route changes something or reveals secrets.
     pub const fn has_effect(self) -> bool {
-        matches!(self, Write(_) | Operate(_) | WriteOwn(_) | Self::WriteKeys | Self::WriteClients)
+        matches!(
+            self,
+            Write(_) | Operate(_) | WriteOwn(_) | Self::WriteKeys | Self::WriteClients | Self::Undo
+        )
     }
 }

@@ -11,10 +11,10 @@ use hydrascale_config::{OidcConfig, PolicyMode};
 use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_netmap::NetmapInput;
 use hydrascale_policy::{Owner, ParsedPolicy};
-use hydrascale_proto::state::v1::AddressPools;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{self as pb, AddressPools};
 use hydrascale_raft::{JoinTokenStatus, Status};
-use hydrascale_state::{Part, State};
+use hydrascale_state::{Authority, Part, State};
 use hydrascale_tailnets::Tailnets;
 use hydrascale_types::{Finding, ReplicaId, Timestamp};
 use hydrascale_webhooks::WebhookOptions;
@@ -101,6 +101,15 @@ impl Call {
         let owned = Arc::new(state.clone());
         let parsed = run_blocking(move || copy.current().policy(&owned)).await;
         parsed.unwrap_or_else(|_| ParsedPolicy::of(state, None))
+    }
+
+    /// Describes the caller as apply will see it, for a plan of several commands.
+    pub(crate) async fn caller_for_plans(&self, state: &State) -> pb::Caller {
+        let mut caller = self.caller.for_commands(self.route, &self.headers);
+        if let Some(authority) = Authority::of_caller(state, caller.credential.as_ref()) {
+            caller.tags = self.whole_cluster().tags_of(state, &authority).await;
+        }
+        caller
     }
 
     pub(crate) async fn address_pools(

@@ -107,6 +107,10 @@ fn permission(route: &Route) -> String {
     if matches!(route.permission, ReadKeys | WriteKeys | WriteClients) {
         return "Needs the permission for the type of the key.".to_owned();
     }
+    if matches!(route.permission, Permission::Undo) {
+        return "Needs the permission logs:configuration:read, and the permission for each change."
+            .to_owned();
+    }
     let is_own = matches!(route.permission, ReadOwn(_) | WriteOwn(_));
     match route.permission.rights().scopes().as_slice() {
         [] if is_own => "Needs the sign-in of a user.".to_owned(),

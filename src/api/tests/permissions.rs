@@ -37,7 +37,9 @@ async fn every_route_needs_exactly_its_permission() {
         assert_eq!(status(&tailnet, &member, &request).await, 403, "{request}");
         let is_refused = status(&tailnet, &auditor, &request).await == 403;
         let is_of_operators = need.rights().within(Rights::write(Area::Tailnets)) != Rights::NONE;
-        assert_eq!(is_refused, need.has_effect() || is_of_operators, "{request}");
+        // The rights for an undo depend on its body.
+        let needs_write = need.has_effect() && route.action != "audit.undo";
+        assert_eq!(is_refused, needs_write || is_of_operators, "{request}");
         // The deletion of a tailnet needs every right in it.
         let scoped = match route.path {
             "/tailnet/{tailnet}" => local_key(&tailnet, json!(["all"])).await,

@@ -134,7 +134,7 @@ async fn a_whole_key_of_headscale_in_a_refused_request_is_not_recorded() {
     assert_eq!(page["records"][0]["target"], "prefix Abc-efg");
 }
 
-pub(super) async fn local_key(tailnet: &TestTailnet, scopes: Value) -> String {
+pub(crate) async fn local_key(tailnet: &TestTailnet, scopes: Value) -> String {
     let body = json!({"scopes": scopes, "expiration": "2030-01-01T00:00:00Z"});
     let made = tailnet.ok("POST", "/apikey", body).await;
     made["apiKey"].as_str().unwrap().to_owned()

@@ -188,15 +188,20 @@ fn ambiguous(what: &str) -> ApiError {
 /// Finds an API key by its bare prefix, or by the forms in which keys are displayed.
 fn id_of_prefix(state: &State, text: &str) -> ApiResult<u64> {
     // The rest may be the secret, which the error must not repeat.
-    let unprefixed = text.strip_prefix(SecretKind::ApiKey.prefix()).unwrap_or(text);
-    let bare = unprefixed.split(['.', '*']).next().unwrap_or(unprefixed);
-    let bare = match bare.split_at_checked(PREFIX_DIGITS) {
-        Some((prefix, rest)) if rest.starts_with('-') => prefix,
-        Some(_) | None => bare,
-    };
+    let bare = bare_prefix(text);
     let unknown = || {
         let shown: String = bare.chars().take(PREFIX_DIGITS).collect();
         ApiError::not_found(format!("there is no API key with prefix {shown:?}"))
     };
     state.api_key_by_prefix(bare).map(|key| key.id).ok_or_else(unknown)
+}
+
+/// Returns the prefix of an API key that is given whole, masked, or as its prefix.
+pub(super) fn bare_prefix(text: &str) -> &str {
+    let unprefixed = text.strip_prefix(SecretKind::ApiKey.prefix()).unwrap_or(text);
+    let bare = unprefixed.split(['.', '*']).next().unwrap_or(unprefixed);
+    match bare.split_at_checked(PREFIX_DIGITS) {
+        Some((prefix, rest)) if rest.starts_with('-') => prefix,
+        Some(_) | None => bare,
+    }
 }

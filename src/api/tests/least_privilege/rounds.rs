@@ -11,7 +11,10 @@ use crate::routes::SERVED;
 use crate::tentative::only_proposes;
 
 /// Writes that depend on the whole state, so that any concurrent write costs them a second round.
-const OF_WHOLE_STATE: [&str; 11] = [
+const OF_WHOLE_STATE: [&str; 14] = [
+    "/undo",
+    "/deleted/node/restore",
+    "/deleted/user/restore",
     "/user/link",
     "/user/{id}/offboard",
     "/credential/{entity}/revoke",

@@ -19,6 +19,7 @@ sign-in of a requester or approver ([ACCESS.md](ACCESS.md)).
 
 The content of a request can require more. A key cannot give a role or a scope beyond its own rights, changing a credential
 needs the scope of its kind, and a webhook needs read access to the objects of its events.
+An undo needs the scope of each change that it reverts; the table shows the scope for a node.
 
 A test sends a valid request to every route with each of these keys, and writes this file with `UPDATE_GOLDENS=1`.
 
@@ -117,6 +118,7 @@ fn declared_keys(route: &Route) -> String {
         ),
         "dns.get_node" => Some("dns:read + devices:core:read, all:read, all, unscoped"),
         "user.offboard" => Some("users + devices:core + auth_keys, all, unscoped"),
+        "audit.undo" => Some("logs:configuration:read + devices:core, all, unscoped"),
         "user.link" => Some("all, unscoped"),
         "tailnet.delete" if route.prefix == V2 => Some("all, unscoped"),
         _ => None,

@@ -207,6 +207,7 @@ async fn tailnet() -> TestTailnet {
     tailnet.propose(op::set_role(5, pb::UserRole::Admin)).await;
     add_user_in_grace_period(&tailnet).await;
     tailnet.pending_login(LOGIN, "new").await;
+    tailnet.pending_login("hskey-authreq-000000000000000000000004", "deleted").await;
     let auth_id = SSH_CHECK.to_owned();
     let local_user = "root".to_owned();
     tailnet

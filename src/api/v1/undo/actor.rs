@@ -1,0 +1,127 @@
+//! Credential or person whose changes are undone.
+//!
+//! The audit log and the journal name an actor as `caller.rs` does. That text still identifies a
+//! credential that was deleted, and an operator's credential, which belongs to another tailnet.
+
+use hydrascale_state::{Entity, State, User};
+
+use crate::error::{ApiError, ApiResult};
+use crate::v1::apikeys::bare_prefix;
+
+/// Start of the name of a caller from the first tailnet.
+const OPERATOR: &str = "operator: ";
+
+pub(super) enum Actor {
+    /// Credential or other caller, such as `API key 0123456789ab` or `local socket`.
+    Named(String),
+    /// User, with the API keys and sessions that act as this user.
+    Person { id: u64, name: String },
+}
+
+impl Actor {
+    /// Finds the actor that a request names. Credentials come first, because users choose their names.
+    pub(super) fn find(state: &State, text: &str) -> ApiResult<Self> {
+        let entity = text.parse::<Entity>().ok();
+        let stored =
+            entity.filter(|entity| !matches!(entity, Entity::User(_))).and_then(|entity| {
+                state.name_of(&entity).or_else(|| Some(state.creation(&entity)?.name.clone()))
+            });
+        let client = text.trim_start_matches("client:");
+        let names = [
+            format!("API key {}", bare_prefix(text.trim_start_matches("api-key:"))),
+            format!("OAuth client {client}"),
+            format!("federated identity {client}"),
+            text.to_owned(),
+        ];
+        let named =
+            stored.into_iter().chain(names).map(Self::Named).find(|actor| actor.has_acted(state));
+        named.map_or_else(|| Self::find_person(state, text), Ok)
+    }
+
+    fn find_person(state: &State, text: &str) -> ApiResult<Self> {
+        let name = text.trim_start_matches("user:");
+        let person = |user: &User| {
+            let is_meant = match name.parse::<u64>() {
+                Ok(id) => user.id.0 == id,
+                Err(_) => !name.is_empty() && (user.name == name || user.email == name),
+            };
+            is_meant.then(|| Self::Person { id: user.id.0, name: user.audit_name() })
+        };
+        let deleted = state.deleted_users().filter_map(|user| person(&user.row));
+        let mut found = state.users().filter_map(|user| person(user)).chain(deleted);
+        match (found.next(), found.next()) {
+            (Some(only), None) => Ok(only),
+            (Some(one), Some(other)) => {
+                let detail =
+                    format!("the actor can be {} or {}: use user:ID", one.name(), other.name());
+                Err(ApiError::bad_request(detail).at("body.actor"))
+            }
+            // The text is not repeated, because it may be a secret.
+            (None, _) => Err(ApiError::not_found(
+                "the actor is neither a user nor a credential in the audit log: give a user's name, \
+                 the prefix of an API key, the id of an OAuth client, or an actor from `audit list`",
+            )),
+        }
+    }
+
+    fn has_acted(&self, state: &State) -> bool {
+        let mut entries = state.audit_log().before(u64::MAX).filter_map(|row| row.entry.as_ref());
+        entries.any(|entry| self.matches(&entry.actor))
+            || state.journal().any(|change| self.matches(&change.actor))
+    }
+
+    pub(super) fn name(&self) -> &str {
+        match self {
+            Self::Named(name) | Self::Person { name, .. } => name,
+        }
+    }
+
+    /// Returns true if this is the actor of a record. Only the start of the text counts, because a
+    /// user can choose its end.
+    pub(super) fn matches(&self, recorded: &str) -> bool {
+        match self {
+            Self::Named(name) if name.is_empty() => false,
+            Self::Named(name) => [recorded, recorded.trim_start_matches(OPERATOR)]
+                .into_iter()
+                .filter_map(|text| text.strip_prefix(name.as_str()))
+                .any(|rest| {
+                    rest.is_empty() || rest.starts_with(" of user ") || rest.starts_with(", uid ")
+                }),
+            Self::Person { id, .. } => user_of(recorded) == Some(*id),
+        }
+    }
+}
+
+/// Returns the ID in `user 7 (ann)` or in `API key PREFIX of user 7 (ann)`.
+fn user_of(actor: &str) -> Option<u64> {
+    let user = match actor.strip_prefix("API key ") {
+        Some(key) => key.split_once(" of ")?.1,
+        None => actor,
+    };
+    user.strip_prefix("user ")?.split_once(' ')?.0.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_person_is_not_confused_with_an_operator_or_with_a_chosen_name() {
+        let ann = Actor::Person { id: 1, name: String::new() };
+        assert!(ann.matches("API key abc of user 1 (ann)") && ann.matches("user 1 (ann)"));
+        for other in [
+            "API key abc of user 12 (bob)",
+            "operator: API key abc of user 1 (root)",
+            "API key abc of user 2 (x of user 1 (ann))",
+        ] {
+            assert!(!ann.matches(other), "{other}");
+        }
+    }
+
+    #[test]
+    fn a_key_matches_by_its_whole_prefix() {
+        let key = Actor::Named("API key abc".to_owned());
+        assert!(key.matches("API key abc") && key.matches("operator: API key abc of user 1 (ann)"));
+        assert!(!key.matches("API key abcd") && !key.matches("user 2 (API key abc)"));
+    }
+}

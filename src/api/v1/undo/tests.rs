@@ -1,0 +1,213 @@
+//! Undo and restore through the API.
+
+use std::time::Duration;
+
+use hydrascale_config::PolicyMode;
+use serde_json::{Value, json};
+
+use crate::testing::TestTailnet;
+use crate::tests::permissions::{call, person, start, status};
+use crate::tests::scopes::local_key;
+use crate::v1::member::tests::session;
+
+/// Its test needs Ann's node.
+const POLICY: &str = r#"{"tagOwners": {"tag:ci": []},
+    "acls": [{"action": "accept", "src": ["ann@"], "dst": ["tag:ci:22"]}],
+    "tests": [{"src": "100.64.0.1", "accept": ["tag:ci:22"]}]}"#;
+
+#[tokio::test]
+async fn one_undo_restores_the_nodes_and_the_policy_but_no_stolen_node() {
+    let tailnet = tailnet().await;
+    let body = run_script(&tailnet).await;
+    tailnet.ok("DELETE", "/node/2/stolen", json!({})).await;
+
+    let preview = tailnet.ok("POST", "/dry-run/undo", body.clone()).await;
+    assert_eq!(names(&preview["response"]["nodes"]), ["builder", "laptop"]);
+    assert!(preview["response"]["permanent"].to_string().contains("phone"), "{preview}");
+    assert_eq!(tailnet.cluster.state().node_count(), 0);
+
+    assert_eq!(tailnet.ok("POST", "/undo", body).await, preview["response"]);
+    assert_eq!(listed(&tailnet, "/node").await, ["builder", "laptop"]);
+    assert_eq!(tailnet.cluster.state().policy().unwrap().text, POLICY);
+}
+
+#[tokio::test]
+async fn a_policy_whose_tests_would_fail_is_a_conflict() {
+    let tailnet = tailnet().await;
+    let body = run_script(&tailnet).await;
+    tailnet.ok("DELETE", "/node/1/stolen", json!({})).await;
+    expect_error(&tailnet, "/undo", body, 409, "no longer valid").await;
+    assert_eq!(tailnet.cluster.state().node_count(), 0);
+}
+
+#[tokio::test]
+async fn a_policy_from_a_file_is_left_alone() {
+    let mut tailnet = tailnet().await;
+    let mut body = run_script(&tailnet).await;
+    tailnet.policy_mode = PolicyMode::File;
+    expect_error(&tailnet, "/undo", body.clone(), 409, "policy.path").await;
+    body["skipConflicts"] = json!(true);
+    tailnet.ok("POST", "/undo", body).await;
+    assert!(listed(&tailnet, "/node").await.contains(&"laptop".to_owned()));
+    assert_eq!(tailnet.cluster.state().policy().unwrap().text, "{}");
+}
+
+#[tokio::test]
+async fn a_name_that_was_given_away_stops_a_restore_unless_it_is_skipped() {
+    let tailnet = tailnet().await;
+    tailnet.ok("DELETE", "/node/1", json!({})).await;
+    tailnet.ok("DELETE", "/node/2", json!({})).await;
+    tailnet.ok("POST", "/node/3/rename/laptop", json!({})).await;
+    let path = "/deleted/node/restore";
+    expect_error(&tailnet, path, json!({"ids": ["1", "2"]}), 409, "laptop").await;
+    assert_eq!(listed(&tailnet, "/deleted/node").await, ["laptop", "phone"]);
+
+    let response =
+        tailnet.ok("POST", path, json!({"ids": ["1", "2"], "skipConflicts": true})).await;
+    assert_eq!(names(&response["nodes"]), ["phone"]);
+    assert_eq!(response["conflicts"].as_array().unwrap().len(), 1);
+    assert_eq!(listed(&tailnet, "/deleted/node").await, ["laptop"]);
+}
+
+#[tokio::test]
+async fn a_deleted_user_returns_and_then_the_users_node() {
+    let tailnet = tailnet().await;
+    tailnet.ok("DELETE", "/node/2", json!({})).await;
+    tailnet.ok("DELETE", "/user/2", json!({})).await;
+    assert_eq!(names(&tailnet.ok("GET", "/deleted/user", json!({})).await["users"]), ["bob"]);
+    tailnet.ok("POST", "/deleted/user/restore", json!({"ids": ["2"]})).await;
+    let response = tailnet.ok("POST", "/deleted/node/restore", json!({"ids": ["2"]})).await;
+    let phone = json!({
+        "id": "2", "name": "phone", "user": "bob", "tags": [],
+        "ipAddresses": ["100.64.0.2"], "approvedRoutes": [],
+    });
+    assert_eq!(response["nodes"], json!([phone]));
+}
+
+#[tokio::test]
+async fn the_changes_of_a_person_are_those_of_their_keys_since_the_time() {
+    let tailnet = tailnet().await;
+    let key = person(&tailnet, "admin").await;
+    assert_eq!(status(&tailnet, &key, "DELETE /node/1").await, 200);
+    tailnet.control.advance(Duration::from_mins(1));
+    let body = json!({"actor": "admin", "since": tailnet.control.now()});
+    assert_eq!(status(&tailnet, &key, "DELETE /node/2").await, 200);
+    tailnet.ok("DELETE", "/node/3", json!({})).await;
+    // The repetition must not undo the undo.
+    for expected in [200, 409] {
+        assert_eq!(call(&tailnet, &key, "POST /undo", body.clone()).await.0, expected);
+        assert_eq!(listed(&tailnet, "/node").await, ["phone"]);
+    }
+}
+
+#[tokio::test]
+async fn an_undo_and_its_preview_need_the_right_to_make_the_change() {
+    let tailnet = tailnet().await;
+    tailnet.ok("DELETE", "/node/2", json!({})).await;
+    let body = json!({"record": last_record(&tailnet).await, "skipConflicts": true});
+    for (role, expected) in [("auditor", 403), ("network-admin", 403), ("it-admin", 200)] {
+        let key = person(&tailnet, role).await;
+        for request in ["POST /dry-run/undo", "POST /undo"] {
+            let (code, response) = call(&tailnet, &key, request, body.clone()).await;
+            assert_eq!(code, expected, "{role}, {request}: {response}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_limited_key_finds_only_its_own_deleted_nodes() {
+    let tailnet = tailnet().await;
+    tailnet.ok("DELETE", "/node/1", json!({})).await;
+    tailnet.ok("DELETE", "/node/2", json!({})).await;
+    let key = local_key(&tailnet, json!(["devices:core", "user:2"])).await;
+    let (_, list) = call(&tailnet, &key, "GET /deleted/node", json!({})).await;
+    assert_eq!(names(&list["nodes"]), ["phone"]);
+    let (code, _) = call(&tailnet, &key, "POST /deleted/node/restore", json!({"ids": ["1"]})).await;
+    assert_eq!(code, 404);
+    assert_eq!(status(&tailnet, &key, "DELETE /node/1/stolen").await, 404);
+    assert_eq!(status(&tailnet, &key, "DELETE /node/2/stolen").await, 200);
+    assert_eq!(listed(&tailnet, "/deleted/node").await, ["laptop"]);
+}
+
+#[tokio::test]
+async fn a_members_removal_and_a_suspension_are_permanent() {
+    let tailnet = tailnet().await;
+    let key = session(&tailnet, 2).await;
+    assert_eq!(status(&tailnet, &key, "DELETE /me/node/2").await, 200);
+    expect_error(
+        &tailnet,
+        "/deleted/node/restore",
+        json!({"ids": ["2"]}),
+        404,
+        "no deleted node 2",
+    )
+    .await;
+    tailnet.ok("POST", "/user/1/suspend", json!({})).await;
+    let body = json!({"record": last_record(&tailnet).await});
+    expect_error(&tailnet, "/undo", body, 409, "users restore").await;
+}
+
+#[tokio::test]
+async fn an_incomplete_or_unknown_selection_is_refused() {
+    let tailnet = tailnet().await;
+    let since = tailnet.control.now();
+    for (body, code, text) in [
+        (json!({"actor": "ann"}), 400, "actor and since"),
+        (json!({"record": "999"}), 404, "no audit record 999"),
+        (json!({"actor": "", "since": since}), 404, "neither a user"),
+        (json!({"actor": "local", "since": since}), 404, "neither a user"),
+    ] {
+        expect_error(&tailnet, "/undo", body, code, text).await;
+    }
+}
+
+#[tokio::test]
+async fn during_an_upgrade_the_error_names_the_feature_level() {
+    let tailnet = TestTailnet::new().await;
+    expect_error(&tailnet, "/undo", json!({"record": "1"}), 400, "needs feature level 5").await;
+    assert_eq!(tailnet.call("DELETE", "/node/1/stolen", None).await.0, 400);
+}
+
+async fn tailnet() -> TestTailnet {
+    let mut tailnet = start().await;
+    tailnet.node("ann", "laptop", &[]).await;
+    tailnet.node("bob", "phone", &[]).await;
+    tailnet.node("cy", "builder", &["tag:ci"]).await;
+    tailnet.ok("PUT", "/policy", json!({ "policy": POLICY })).await;
+    tailnet
+}
+
+/// Deletes all nodes and opens the policy with a new key. Returns the request that undoes this.
+async fn run_script(tailnet: &TestTailnet) -> Value {
+    let key = local_key(tailnet, json!(["all"])).await;
+    let undo = json!({"actor": key.split('-').nth(2), "since": tailnet.control.now()});
+    for id in 1..=3 {
+        assert_eq!(status(tailnet, &key, &format!("DELETE /node/{id}")).await, 200);
+    }
+    assert_eq!(call(tailnet, &key, "PUT /policy", json!({"policy": "{}"})).await.0, 200);
+    undo
+}
+
+async fn expect_error(tailnet: &TestTailnet, path: &str, body: Value, code: u16, text: &str) {
+    let (received, error) = tailnet.call("POST", path, Some(body)).await;
+    assert!(received == code && error.to_string().contains(text), "{received} {error}");
+}
+
+async fn last_record(tailnet: &TestTailnet) -> Value {
+    tailnet.ok("GET", "/audit?result=done&limit=1", json!({})).await["records"][0]["id"].take()
+}
+
+async fn listed(tailnet: &TestTailnet, path: &str) -> Vec<String> {
+    names(&tailnet.ok("GET", path, json!({})).await["nodes"])
+}
+
+fn names(list: &Value) -> Vec<String> {
+    let mut names: Vec<_> = list
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|item| item["name"].as_str().unwrap().to_owned())
+        .collect();
+    names.sort();
+    names
+}
