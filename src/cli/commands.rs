@@ -24,5 +24,6 @@ pub mod routes;
 pub mod services;
 pub mod settings;
 pub mod tailnets;
+pub mod undo;
 pub mod users;
 pub mod webhooks;

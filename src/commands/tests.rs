@@ -15,6 +15,7 @@ mod prune;
 mod releases;
 mod removal;
 mod transfer;
+mod undo;
 mod updates;
 
 use std::ffi::OsString;

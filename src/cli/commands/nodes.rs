@@ -13,8 +13,9 @@ use anyhow::ensure;
 use clap::{Args, Subcommand};
 use hydrascale_api_types::logins::REGISTER_NODE;
 use hydrascale_api_types::nodes::{
-    APPROVE_NODE, BACKFILL_NODE_IPS, DELETE_NODE, EXPIRE_NODE, ExpireRequest, GET_NODE, LIST_NODES,
-    MOVE_NODE, MoveRequest, NodeResponse, RENAME_NODE, SET_APPROVED_ROUTES, SET_TAGS,
+    APPROVE_NODE, BACKFILL_NODE_IPS, DELETE_NODE, DELETE_STOLEN_NODE, EXPIRE_NODE, ExpireRequest,
+    GET_NODE, LIST_NODES, MOVE_NODE, MoveRequest, NodeResponse, RENAME_NODE, SET_APPROVED_ROUTES,
+    SET_TAGS,
 };
 use hydrascale_api_types::v2::devices::{AddressRequest, KeyRequest, SET_IPV4, SET_KEY};
 use hydrascale_api_types::{Call, Empty, NoBody};
@@ -23,6 +24,7 @@ use hydrascale_types::Timestamp;
 use serde::Serialize;
 
 use super::attributes::{self, Group};
+use super::undo::{RestoreArgs, deleted};
 use super::{device_approval, users};
 use crate::args::Spelling;
 use crate::context::Context;
@@ -97,9 +99,21 @@ pub enum NodesCommand {
         #[arg(short, long, short_alias = 'n', alias = "namespace")]
         user: String,
     },
-    /// Delete a node
+    /// Delete a node; `nodes restore` can bring it back for seven days
     #[command(visible_alias = "del")]
-    Delete(NodeArgs),
+    Delete {
+        /// Node to delete.
+        #[command(flatten)]
+        node: NodeArgs,
+        /// Delete a lost or stolen device permanently, even if its node is already deleted
+        #[arg(long)]
+        stolen: bool,
+    },
+    /// List the deleted nodes that can be restored
+    Deleted,
+    /// Restore deleted nodes with their addresses, names, tags and routes
+    #[command(visible_alias = "undelete")]
+    Restore(RestoreArgs),
     /// Delete the nodes that have not been seen for some time
     ///
     /// Lists the nodes, and asks before it deletes them. A connected node is never deleted. The
@@ -186,7 +200,10 @@ pub async fn run(
             let request = |id| (MOVE_NODE.call([&id]), MoveRequest { user });
             update(&node, request, "Node moved to another user", context).await
         }
-        NodesCommand::Delete(node) => delete(&node, context).await,
+        NodesCommand::Delete { node, stolen: false } => delete(&node, context).await,
+        NodesCommand::Delete { node, stolen: true } => delete_stolen(&node, context).await,
+        NodesCommand::Deleted => deleted::list_nodes(context).await,
+        NodesCommand::Restore(args) => deleted::restore_nodes(args, context).await,
         NodesCommand::Prune(args) => prune::run(args, context).await,
         NodesCommand::Tag(args) => {
             let request = |id| (SET_TAGS.call([&id]), args.request());
@@ -306,7 +323,22 @@ async fn delete(node: &NodeArgs, context: &mut Context<'_, '_>) -> anyhow::Resul
         true => "Node deleted".to_owned(),
         false => format!("Deleted node {name}"),
     };
-    context.out.result(&sentence, &Value::object(&[("Result", "Node deleted")]))
+    context.out.result(&sentence, &Value::object(&[("Result", "Node deleted")]))?;
+    deleted::offer_node(id, context).await
+}
+
+async fn delete_stolen(node: &NodeArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let name = node.text();
+    let id = select::find_id_with_deleted(context.api()?, name).await?;
+    let question = format!("Delete the node {name} as stolen? This cannot be undone.");
+    if !context.confirm(&question, "Node not deleted")? {
+        return Ok(());
+    }
+    context.api()?.call(DELETE_STOLEN_NODE.call([&id])).await?;
+    context.out.result(
+        &format!("Deleted node {name} permanently"),
+        &Value::object(&[("Result", "Node deleted")]),
+    )
 }
 
 async fn backfill(context: &mut Context<'_, '_>) -> anyhow::Result<()> {

@@ -11,6 +11,7 @@ use hydrascale_api_types::users::{
 };
 use hydrascale_api_types::{Endpoint, NoBody, UserJson};
 
+use super::undo::{RestoreArgs, deleted};
 use crate::args::Spelling;
 use crate::client::ApiClient;
 use crate::context::Context;
@@ -35,9 +36,13 @@ pub enum UsersCommand {
     /// Delete a user who owns no nodes
     #[command(visible_alias = "delete")]
     Destroy(UserArgs),
+    /// List the deleted users who can be restored
+    Deleted,
+    /// Restore users who were deleted in the last seven days, without their keys
+    Undelete(RestoreArgs),
     /// Cut off all nodes of a user, and stop the user's logins and the keys that the user created
     Suspend(UserArgs),
-    /// Undo `users suspend`
+    /// Undo `users suspend`; for a deleted user, see `users undelete`
     Restore(UserArgs),
     /// List all that a user leaves behind; with --revoke or --hand-over, suspend the user and
     /// decide on each
@@ -147,6 +152,8 @@ pub async fn run(
         UsersCommand::List(filter) => list(filter, spelling, context).await,
         UsersCommand::Rename(args) => rename(args, context).await,
         UsersCommand::Destroy(args) => destroy(args, context).await,
+        UsersCommand::Deleted => deleted::list_users(context).await,
+        UsersCommand::Undelete(args) => deleted::restore_users(args, context).await,
         UsersCommand::Suspend(args) => set_suspended(args, &SUSPEND_USER, context).await,
         UsersCommand::Restore(args) => set_suspended(args, &RESTORE_USER, context).await,
         UsersCommand::Offboard(args) => offboard::run(args, context).await,
@@ -274,7 +281,8 @@ async fn destroy(args: UserArgs, context: &mut Context<'_, '_>) -> anyhow::Resul
     }
     let answer = context.api()?.call(DELETE_USER.call([&user.id])).await?;
     context.warn(&answer.warnings);
-    context.out.result("User destroyed", &answer)
+    context.out.result("User destroyed", &answer)?;
+    deleted::offer_user(user.id, context).await
 }
 
 /// Finds the one user with an id, a name or else an email address. If both an id and a name are

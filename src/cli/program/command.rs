@@ -24,12 +24,13 @@ use crate::commands::reservations::ReservationsCommand;
 use crate::commands::routes::RoutesCommand;
 use crate::commands::services::ServicesCommand;
 use crate::commands::settings::SettingsCommand;
+use crate::commands::undo::UndoArgs;
 use crate::commands::users::UsersCommand;
 use crate::commands::webhooks::WebhooksCommand;
 use crate::commands::{
     access, apikeys, audit, auth, certificate, credentials, debug, dns, federated_identities,
     health, login, nodes, oauth_clients, oidc, policy, preauthkeys, reservations, routes, services,
-    settings, users, webhooks,
+    settings, undo, users, webhooks,
 };
 use crate::{Context, Spelling};
 
@@ -95,6 +96,11 @@ pub enum CommonCommand {
     /// Read the audit log
     #[command(subcommand)]
     Audit(AuditCommand),
+    /// Undo a change, or all changes of a credential or a user since a time
+    ///
+    /// Shows a preview and asks. Changes of nodes, users, the policy, routes, DNS, services and
+    /// settings can be undone for seven days.
+    Undo(UndoArgs),
     /// Manage DNS settings and additional records
     #[command(subcommand)]
     Dns(DnsCommand),
@@ -186,6 +192,7 @@ async fn call(command: CommonCommand, context: &mut Context<'_, '_>) -> anyhow::
         CommonCommand::Reservations(command) => reservations::run(command, context).await,
         CommonCommand::Access(command) => access::run(command, context).await,
         CommonCommand::Audit(command) => audit::run(command, context).await,
+        CommonCommand::Undo(args) => undo::run(args, context).await,
         CommonCommand::Certificate(command) => certificate::run(command, context).await,
         CommonCommand::Dns(command) => dns::run(command, context).await,
         CommonCommand::Settings(command) => settings::run(command, context).await,

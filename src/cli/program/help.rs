@@ -27,6 +27,7 @@ pub const GROUPS: [(&str, &[&str]); 6] = [
             "services",
             "settings",
             "reservations",
+            "undo",
         ],
     ),
     (

@@ -4,8 +4,10 @@ use anyhow::Context as _;
 use clap::Args;
 use hydrascale_api_types::NodeJson;
 use hydrascale_api_types::nodes::{GET_NODE, LIST_NODES};
+use hydrascale_api_types::undo::LIST_DELETED_NODES;
 
 use crate::client::ApiClient;
+use crate::commands::undo::deleted::{node_ids, only_id};
 
 /// Selection of a node.
 #[derive(Debug, Args)]
@@ -45,6 +47,20 @@ pub(crate) async fn find_id(api: &ApiClient, text: &str) -> anyhow::Result<u64> 
         Ok(id) => Ok(id),
         Err(_) => Ok(find(api, text).await?.id),
     }
+}
+
+/// Like [`find_id`], but also finds a deleted node. A name that a new node has taken is ambiguous.
+pub(super) async fn find_id_with_deleted(api: &ApiClient, text: &str) -> anyhow::Result<u64> {
+    if let Ok(id) = text.parse() {
+        return Ok(id);
+    }
+    let mut ids = node_ids(&api.call(LIST_DELETED_NODES.call([])).await?.nodes, text);
+    if ids.is_empty() {
+        return find_id(api, text).await;
+    }
+    let current = api.call(LIST_NODES.call([]).query("name", text)).await?.nodes;
+    ids.extend(current.iter().map(|node| node.id));
+    only_id("node", text, &ids)
 }
 
 /// Like [`find_id`] for a filter, in which headscale's id 0 stands for all nodes.

@@ -1,0 +1,131 @@
+//! The `undo` command, and the preview that it shares with the commands that restore nodes and users.
+
+pub(super) mod deleted;
+
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use hydrascale_api_types::Endpoint;
+use hydrascale_api_types::undo::{KeptChange, RestoredNode, UNDO, UndoRequest, UndoResponse};
+use hydrascale_config::{OutputForm, parse_prometheus_duration};
+use hydrascale_net::clock;
+use hydrascale_types::Timestamp;
+use serde::Serialize;
+
+use crate::context::Context;
+
+pub use self::deleted::RestoreArgs;
+
+/// Time that an undo gets in addition to `cli.timeout`: a replica's own limit for a request.
+const UNDO_TIME: Duration = Duration::from_secs(30);
+
+/// Arguments of `undo`.
+#[derive(Debug, Args)]
+pub struct UndoArgs {
+    /// Id of the audit record to undo, from `audit list`
+    #[arg(required_unless_present = "actor", conflicts_with_all = ["actor", "since"])]
+    record: Option<u64>,
+    /// Undo all changes of this user, API key prefix or OAuth client, or of this actor in `audit list`
+    #[arg(long, requires = "since")]
+    actor: Option<String>,
+    /// Start of the actor's changes: an age such as 30m, or a time in RFC 3339 format
+    #[arg(long, value_name = "TIME", value_parser = parse_since)]
+    since: Option<Timestamp>,
+    /// Leave out the changes with a conflict, instead of changing nothing
+    #[arg(long)]
+    skip_conflicts: bool,
+}
+
+fn parse_since(text: &str) -> anyhow::Result<Timestamp> {
+    match parse_prometheus_duration(text) {
+        Ok(age) => Ok(clock::now().saturating_sub(age).max(Timestamp::from_unix_ms(0))),
+        Err(_) => text
+            .parse()
+            .ok()
+            .context("use an age such as 30m, or a time such as 2027-01-31T09:30:00Z"),
+    }
+}
+
+/// Runs the command.
+pub async fn run(args: UndoArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let body = |skip_conflicts| UndoRequest {
+        record: args.record.map(Into::into),
+        actor: args.actor.clone(),
+        since: args.since,
+        skip_conflicts,
+    };
+    revert(&UNDO, body, args.skip_conflicts, context).await
+}
+
+/// Previews an undo, asks, and sends it. `body` builds the request for a value of `skipConflicts`.
+async fn revert<Q: Serialize>(
+    endpoint: &Endpoint<Q, UndoResponse>,
+    body: impl Fn(bool) -> Q,
+    skip_conflicts: bool,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
+    let call = endpoint.call([]);
+    if !context.is_forced() {
+        // Only a request that skips the conflicts gets a response with all of them.
+        let dry_run = context.api()?.dry_run(&call, &body(true)).await?;
+        let plan: UndoResponse = serde_json::from_value(dry_run.response.unwrap_or_default())?;
+        let is_blocked = !plan.conflicts.is_empty() && !skip_conflicts;
+        if is_blocked || !context.shows_preview() {
+            context.out.note(&describe_plan(&plan));
+        }
+        if is_blocked {
+            bail!(
+                "nothing was changed: resolve the conflicts, or leave them out with --skip-conflicts"
+            );
+        }
+    }
+    context.describe_response(describe_plan);
+    if !context.confirm("Apply these changes?", "Nothing was changed")? {
+        return Ok(());
+    }
+    let result = context.api()?.waiting_longer(UNDO_TIME).send(call, &body(skip_conflicts)).await?;
+    context.out.set_form(OutputForm::RestApi);
+    context
+        .out
+        .result(&describe(&result, ["Restored nodes", "Reverted", "Skipped conflicts"]), &result)
+}
+
+fn describe_plan(plan: &UndoResponse) -> String {
+    describe(plan, ["Nodes to restore", "Changes to revert", "Conflicts"])
+}
+
+/// Lists all parts of an undo below these titles.
+fn describe(undo: &UndoResponse, [nodes, reverted, conflicts]: [&str; 3]) -> String {
+    let with_reason = |change: &KeptChange| format!("{}: {}", change.subject, change.reason);
+    let sections: [(&str, Vec<String>); 4] = [
+        (nodes, undo.nodes.iter().map(describe_node).collect()),
+        (reverted, undo.reverted.clone()),
+        (conflicts, undo.conflicts.iter().map(with_reason).collect()),
+        ("Cannot be undone", undo.permanent.iter().map(with_reason).collect()),
+    ];
+    let texts: Vec<String> = sections
+        .iter()
+        .filter(|(_, lines)| !lines.is_empty())
+        .map(|(title, lines)| format!("{title} ({}):\n  {}", lines.len(), lines.join("\n  ")))
+        .collect();
+    texts.join("\n")
+}
+
+fn describe_node(node: &RestoredNode) -> String {
+    let line = format!(
+        "node {} ({}): {}; {}",
+        node.id,
+        node.name,
+        owner(node),
+        node.ip_addresses.join(", ")
+    );
+    match node.approved_routes.as_slice() {
+        [] => line,
+        routes => format!("{line}; routes {}", routes.join(", ")),
+    }
+}
+
+fn owner(node: &RestoredNode) -> String {
+    if node.tags.is_empty() { node.user.clone() } else { node.tags.join(", ") }
+}
