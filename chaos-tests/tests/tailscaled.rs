@@ -29,6 +29,7 @@ mod services;
 mod ssh;
 mod system_policy;
 mod tls_probe;
+mod undo;
 
 use std::time::Duration;
 
@@ -62,6 +63,7 @@ pub(crate) fn group() -> Group {
         .release(scenarios! {
             4 * LIMIT, NEEDS;
             "each key and attribute of the policy changes what clients do" => effects::all,
+            "one undo restores 1,000 deleted nodes and the policy" => undo::many_nodes,
         })
         .release(scenarios! {
             5 * LIMIT, &[Program::Server, Program::Haproxy, Program::Tailscale];
@@ -88,6 +90,7 @@ fn short_scenarios() -> Vec<Scenario> {
         "a node is renamed and moved to another user" => lifecycle::rename_and_move,
         "a pod gets the name of the pod that it replaces" => lifecycle::replaced_pod,
         "pruning deletes an absent node, but not for a leap of the clock" => lifecycle::prune,
+        "one undo restores 30 deleted nodes and the policy" => undo::few_nodes,
         "addresses come from pools, and users are told to update and to log in" => addresses::pools_and_messages,
         "a new device waits until it is approved" => authorization::approval,
         "a suspended user is cut off until restored" => authorization::suspension,
