@@ -49,6 +49,7 @@ pub(crate) fn group() -> Group {
     let release = scenarios! {
         LIMIT, &[Server, Tailscale, Haproxy, Pebble, Python, Curl];
         "REGIONS.md leads to a balancer at each site that prefers its replica" => regions,
+        "UNDO.md previews changes, and restores a node and the policy" => undo,
     };
     let drill = scenarios! {
         3 * LIMIT, &[Server, Tailscale, Haproxy, Pebble, Python, Curl, SeaweedFs];
@@ -112,10 +113,17 @@ async fn readme(context: Context) -> Result<()> {
 }
 
 async fn recording(context: Context) -> Result<()> {
-    let hosts = Hosts::start(&context, &["laptop"]).await?;
+    follow_on_laptop(&context, "deploy/docs/RECORDING.md").await
+}
+
+async fn undo(context: Context) -> Result<()> {
+    follow_on_laptop(&context, "deploy/docs/UNDO.md").await
+}
+
+async fn follow_on_laptop(context: &Context, guide: &str) -> Result<()> {
+    let hosts = Hosts::start(context, &["laptop"]).await?;
     hosts.run("laptop", LINK_PROGRAM).await?;
-    let mut reader = Reader::open(&context, "deploy/docs/RECORDING.md", hosts)?;
-    reader.finish().await
+    Reader::open(context, guide, hosts)?.finish().await
 }
 
 async fn first_cluster(context: Context) -> Result<()> {
