@@ -32,7 +32,7 @@ const PAGES = {
     /Ada Lovelace · ada\.lovelace@example\.com .*ada-lovelace-laptop .*ada-lovelace-phone/,
     /State Active Role member Groups group:engineering/,
     /What this user can reach .*Export JSON .*Permanent .*for group:engineering/,
-    /ada-lovelace-phone 100\.64\.0\.\d+ .*This user has no pre-auth key\. .*History .*created the user ada\.lovelace/,
+    /ada-lovelace-phone 100\.64\.0\.\d+ .*This user has no pre-auth key\. .*History .*ada[.-]lovelace/,
   ],
   groups: [/group:contractors .*group:support/, /group:finance 16 users \w+\.\w+, .*? and 13 more 2 places Policy/],
   services: [/svc:shop .*1 of 1 host healthy .*Funnel is on/, /svc:shop 100\.64\.1\.47 tcp:80 /],

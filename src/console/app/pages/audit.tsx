@@ -12,7 +12,7 @@ import { link, route, setParameters } from '../route';
 import type { AuditPage, AuditRecord } from '../types';
 import { Empty, Icon, Loaded, Page, Search } from '../ui';
 
-const FILTERS = ['actor', 'action', 'target', 'result', 'since', 'until'];
+const FILTERS = ['actor', 'action', 'object', 'target', 'result', 'since', 'until'];
 const PAGE_RECORDS = '50';
 const EXPORT_PAGE_RECORDS = '1000';
 const PERIODS_IN_HOURS = { 'Last hour': 1, 'Last 24 hours': 24, 'Last 7 days': 168, 'Last 30 days': 720 };
@@ -26,6 +26,7 @@ const AREAS = {
   Services: 'service.',
   DNS: 'dns.',
   Webhooks: 'webhook.',
+  Configuration: 'config.',
   Cluster: 'cluster.',
   Replicas: 'replica.',
 };
@@ -105,9 +106,9 @@ function Toolbar({ filters, records }: { filters: Filters; records: AuditRecord[
     <div class="toolbar">
       <Search
         label="Target"
-        hint="Name or ID of a node, user or key"
+        hint="Name or ID of a node, user, group or key"
         value={filters.target}
-        onChange={(target) => filterBy({ target })}
+        onChange={(target) => filterBy({ target, object: '' })}
       />
       <Period filters={filters} />
       {choice('Actor', 'actor', Object.fromEntries(actors.map((actor) => [actor, actor])))}
