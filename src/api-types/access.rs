@@ -37,14 +37,14 @@ pub const LIST_REQUESTABLE_GROUPS: Endpoint<NoBody, RequestableGroups> =
 
 pub const PUT_REQUESTABLE_GROUP: Endpoint<GroupDeclaration, Empty, 1> =
     Endpoint::v1(Put, "/access/group/{name}", Write(Policy), "access_group.set")
-        .sentence("made", "make a group requestable")
+        .sentence("made", "make % requestable")
         .openapi("putRequestableGroup", "Let users ask for a group of the policy")
         .parameters(&[GROUP])
         .validated_field("body");
 
 pub const DELETE_REQUESTABLE_GROUP: Endpoint<NoBody, Empty, 1> =
     Endpoint::v1(Delete, "/access/group/{name}", Write(Policy), "access_group.delete")
-        .sentence("stopped", "stop requests for a group")
+        .sentence("stopped", "stop requests for %")
         .openapi(
             "deleteRequestableGroup",
             "Revoke all requests for a group, and accept no further ones",

@@ -55,7 +55,7 @@ pub const KEEP_CLUSTER: Endpoint<KeepCluster, Empty> =
 
 pub const GET_BACKUP: Endpoint<NoBody, File> =
     Endpoint::v1(Get, "/cluster/backup", Operate(Secrets), "cluster.backup")
-        .sentence("started", "start a backup %")
+        .sentence("started", "start a backup")
         .openapi("getBackup", "Download a backup file")
         .expensive();
 

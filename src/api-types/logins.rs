@@ -37,13 +37,13 @@ pub const AUTH_REGISTER: Endpoint<RegisterRequest, NodeResponse> =
 
 pub const AUTH_APPROVE: Endpoint<DecisionRequest, Empty> =
     Endpoint::v1(Post, "/auth/approve", Write(Devices), "auth.approve")
-        .sentence("approved", "approve the login %")
+        .sentence("approved", "approve %")
         .openapi("authApprove", "Approve an SSH login")
         .grpc("AuthApprove");
 
 pub const AUTH_REJECT: Endpoint<DecisionRequest, Empty> =
     Endpoint::v1(Post, "/auth/reject", Write(Devices), "auth.reject")
-        .sentence("rejected", "reject the login %")
+        .sentence("rejected", "reject %")
         .openapi("authReject", "Reject a pending login")
         .grpc("AuthReject");
 

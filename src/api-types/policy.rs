@@ -75,7 +75,7 @@ pub const GET_POLICY_VERSION: Endpoint<NoBody, PolicyResponse, 1> =
 
 pub const ROLL_BACK_POLICY: Endpoint<RollbackRequest, PolicyResponse> =
     Endpoint::v1(Post, "/policy/rollback", Write(Policy), "policy.roll_back")
-        .sentence("rolled", "roll back to an earlier policy %")
+        .sentence("rolled", "roll back the policy")
         .openapi("rollBackPolicy", "Set a stored version again")
         .parameters(&[IF_MATCH])
         .expensive();

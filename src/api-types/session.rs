@@ -17,7 +17,7 @@ pub const GET_SESSION: Endpoint<NoBody, SessionResponse> =
 
 pub const CREATE_SESSION: Endpoint<NoBody, KeyResponse> =
     Endpoint::v1(Post, "/session", Any, "session.create")
-        .sentence("signed", "sign in with a link")
+        .sentence("started", "start a session")
         .openapi("createSession", "Replace the key of a sign-in link with the key of a session");
 
 pub const DELETE_SESSION: Endpoint<NoBody, Empty> =

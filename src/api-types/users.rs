@@ -59,14 +59,14 @@ pub const SUSPEND_USER: Endpoint<NoBody, UserResponse, 1> =
 
 pub const RESTORE_USER: Endpoint<NoBody, UserResponse, 1> =
     Endpoint::v1(Post, "/user/{id}/restore", Write(Users), "user.restore")
-        .sentence("restored", "restore the user %")
+        .sentence("lifted", "lift the suspension of %")
         .openapi("restoreUser", "Lift an administrator's suspension")
         .parameters(&[path("id", Id, "")]);
 
 pub const LINK_USERS: Endpoint<LinkRequest, LinkResponse> =
     Endpoint::v1(Post, "/user/link", Write(Users), "user.link")
         .with_dry_run_response()
-        .sentence("linked", "link %")
+        .sentence("linked", "link users to an identity provider")
         .openapi(
             "linkUsers",
             "Join users to their accounts at another provider; needs the scope all",

@@ -95,7 +95,7 @@ pub const SET_APPROVAL: Endpoint<ApprovalRequest, Approval, 3> = Endpoint::v2(
     Write(Services),
     "service.set_approval",
 )
-.sentence("decided", "decide about a host of %")
+.sentence("decided", "decide on a host of %")
 .openapi("setHostApproval", "Approve or refuse a host")
 .parameters(&[TAILNET, NAME, DEVICE]);
 

@@ -1,28 +1,85 @@
 import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { names, sentenceOf } from '../app/audit/sentence';
+import { ACTIONS, sentenceOf } from '../app/audit/sentence';
+
+const GOLDEN = 'tests/audit_sentences.txt';
+
+/** Actions, their target when they succeed, and their target when they are refused. The first match counts. */
+const TARGETS = [
+  [/^access\.expire/, 'user 2 (ann): request 4 for group:db'],
+  [/^access\.(grant|request)/, 'user 2 (ann), group:db for 2 hours: incident', ''],
+  [/^access\./, 'user 2 (ann), group:db for 2 hours: incident', 'access 2'],
+  [/^access_group/, 'name group:db'],
+  [/^admin/, 'console'],
+  [/^apikey\.delete/, 'API key 0a1b', 'prefix 0a1b'],
+  [/^(apikey|session\.create)/, 'API key 0a1b', ''],
+  [/^audit\.trim/, '20 records'],
+  [/^audit\.undo/, 'record 12', ''],
+  [/^auth\.(approve|reject)/, 'login from node 7 to node 8', ''],
+  [/^cli_login/, 'host 192.0.2.1 (desk)'],
+  [/^client/, 'client k1'],
+  [/^(config|replica)/, 'replica 2'],
+  [/^credential/, 'API key 0a1b', 'entity api-key:3'],
+  [/^dns\..*profile/, 'target group:ops'],
+  [/^dns\.create/, 'name db.example.org, value 192.0.2.1', ''],
+  [/^dns\.delete/, 'name db.example.org'],
+  [/^grace/, '3 users', ''],
+  [/^join_token\.revoke/, 'join_token 5'],
+  [/^(key|preauthkey)\.create/, 'pre-auth key 0a1b, user 2, reusable', ''],
+  [/^key/, 'key k1'],
+  [/^lock/, 'Tailnet Lock'],
+  [/^node\.login/, 'node 7 (db)', 'new device, pre-auth key 3'],
+  [/^node\.move/, 'node 7 (db), to user 2', 'node 9'],
+  [/^node\.prune/, 'not seen for 90d', ''],
+  [/^node\.register/, 'node 7', ''],
+  [/^node\.rename/, 'node 7 (db), name web', 'node 9, name web'],
+  [/^node\.undelete/, '3 nodes', ''],
+  [/^node/, 'node 7 (db)', 'node 9'],
+  [/^policy/, 'policy 3', ''],
+  [/^preauthkey/, 'preauthkey 3', ''],
+  [/^reservation/, 'host:web', ''],
+  [/^scim\.group/, 'group ops (1 added, 0 removed) +ann'],
+  [/^scim\.user/, 'user ann'],
+  [/^service\..*approval/, 'name svc:web, node 7 (db)'],
+  [/^service\.create/, 'name svc:web', ''],
+  [/^service/, 'name svc:web'],
+  [/^ssh\.check/, 'root@db from laptop'],
+  [/^ssh\.record/, 'node 7 as root'],
+  [/^tailnet\.(export|import)/, ''],
+  [/^tailnet\.create/, 'tailnet acme', ''],
+  [/^tailnet\.release_name/, 'tailnet name acme'],
+  [/^tailnet\.restore/, 'tailnet acme, as of 2026-01-01T00:00:00Z', 'name acme'],
+  [/^tailnet/, 'tailnet 2 (acme)', 'name acme'],
+  [/^user\.(create|undelete)/, 'user 2 (ann)', ''],
+  [/^user\.link/, '3 users to https://id.example', ''],
+  [/^user\.set_role/, 'user 2 (ann), role admin', 'user 9, role admin'],
+  [/^user/, 'user 2 (ann)', 'user 9'],
+  [/^webhook\.create/, 'webhook for https://hooks.example', ''],
+  [/^webhook/, 'webhook 1'],
+  [/./, ''],
+];
 
 function text(action, target, fields) {
   const parts = sentenceOf({ action, target, result: 'done', changes: [], ...fields });
-  return parts
-    .map((part) => (part.kind ? `[${part.name ?? part.id}]` : part))
-    .join('')
-    .trim();
+  const name = ({ kind, id, name }) => name ?? (kind === 'service' ? id : `${kind} ${id}`);
+  return parts.map((part) => (part.kind ? `[${name(part)}]` : part)).join('');
 }
 
 test('a record is a sentence with the names of its objects', () => {
   const changes = [{ object: 'node 7', field: 'name', before: '', after: 'db' }];
   assert.equal(text('node.register', 'node 7', { changes }), 'registered [db]');
   assert.equal(text('node.set_tags', 'node 7 (db), tags [tag:a]', { changes }), 'changed the tags of [db]');
-  assert.equal(text('service.create', 'name svc:web'), 'created the service [svc:web]');
-  assert.equal(text('user.create', '', { result: 'refused' }), 'tried to create the user');
-  assert.equal(text('webhook.create', '', { result: 'refused' }), 'tried to create webhook');
-  assert.equal(text('future.action', 'user 2'), 'ran future.action [2]');
+  assert.equal(text('future.action', 'user 2'), 'called future.action ([user 2])');
 });
 
-test('the history of an object has no records of another whose ID starts alike', () => {
-  assert.deepEqual(
-    ['node 7', 'node 7 (db)', 'node 70', 'node 70, node 7'].map((target) => names(target, 'node 7')),
-    [true, true, false, true],
-  );
+test('each action has a proofread sentence, both when it succeeds and when it is refused', () => {
+  const lines = Object.keys(ACTIONS)
+    .sort()
+    .map((action) => {
+      const [, done, refused = done] = TARGETS.find(([pattern]) => pattern.test(action));
+      return `${action}: ${text(action, done)} / ${text(action, refused, { result: 'refused' })}\n`;
+    });
+  if (process.env.UPDATE_GOLDENS) writeFileSync(GOLDEN, lines.join(''));
+  assert.equal(lines.join(''), readFileSync(GOLDEN, 'utf8'));
 });

@@ -2,39 +2,54 @@
 
 import type { AuditRecord } from '../types';
 import ENDPOINT_ACTIONS from './endpoint_actions.json';
+import { nounOf, readableTarget, splitTarget } from './target';
 
 /** What an action does, as "past tense|infinitive rest"; `%` is the place of the target. */
-const ACTIONS: Record<string, string> = {
+export const ACTIONS: Record<string, string> = {
   // Generated from the endpoints in src/api-types. The other actions have no endpoint.
   ...ENDPOINT_ACTIONS,
-  'access.expire': 'ended|end the request of %',
-  'admin.sign_in': 'signed|sign in to the %',
+  'access.expire': 'closed|close an expired access request of %',
+  'admin.sign_in': 'signed|sign in',
   'api.authenticate': 'used|use the API',
-  'audit.trim': 'deleted|delete old audit records %',
-  'cli_login.approve': 'approved|approve the login of the command line on %',
-  'cli_login.reject': 'rejected|reject the login of the command line on %',
+  'audit.trim': 'deleted|delete old audit records',
+  'cli_login.approve': 'approved|approve a command-line login on %',
+  'cli_login.reject': 'rejected|reject a command-line login on %',
+  'config.load': 'changed|change settings at the start of %',
+  'config.reload': 'changed|change settings in a reload of %',
+  'dns.load': 'replaced|replace the DNS records from the file',
   'lock.begin': 'prepared|prepare %',
   'lock.disable': 'disabled|disable %',
   'lock.enable': 'enabled|enable %',
-  'lock.sign': 'signed|sign machines for %',
+  'lock.sign': 'signed|sign nodes for %',
   'lock.update': 'changed|change the trusted keys of %',
+  'node.approve_routes': 'approved|approve routes of %',
   'node.login': 'logged|log in with %',
   'node.logout': 'logged|log out %',
+  'node.report_posture': 'reported|report posture attributes of %',
   'node.reuse_name': 'gave|give % the name of the node that it replaces',
   'node.set_hostname': 'changed|change the host name of %',
-  'node.withdraw_routes': 'withdrew|withdraw the learned routes of %',
+  'node.withdraw_routes': 'withdrew|withdraw routes of %',
   'node.yield_name': 'took|take the name of % for its replacement',
+  'policy.load': 'applied|apply % at startup',
   'replica.repair': 'started|start the repair of %',
   'scim.authenticate': 'used|use SCIM',
+  'scim.group.create': 'provisioned|provision %',
+  'scim.group.delete': 'deleted|delete %',
+  'scim.group.update': 'updated|update %',
   'scim.request': 'sent|send a SCIM request',
+  'scim.user.activate': 'activated|activate %',
+  'scim.user.create': 'provisioned|provision %',
+  'scim.user.deactivate': 'deactivated|deactivate %',
+  'scim.user.delete': 'deprovisioned|deprovision %',
+  'scim.user.update': 'updated|update %',
   'service.advertise': 'advertised|advertise %',
-  'ssh.check': 'confirmed|confirm the SSH login %',
+  'ssh.check': 'confirmed|confirm an SSH login',
   'ssh.record': 'recorded|record the SSH session of %',
-  'sso.sign_in': 'signed|sign in %',
+  'sso.sign_in': 'signed|sign in',
   'tailnet.enter': 'entered|enter %',
   'user.grace': 'started|start the grace period of %',
   'user.refresh': 'updated|update %',
-  'workload.sign_in': 'exchanged|exchange an ID token %',
+  'workload.sign_in': 'exchanged|exchange an ID token',
 };
 
 /** Object that a record names, and that can have a page. */
@@ -47,9 +62,7 @@ export interface Mention {
 
 export type Part = string | Mention;
 
-const MENTION = /\b(node|user|policy) (\d+)(?: \(([^)]*)\))?|(?:\bname )?(svc:[a-z0-9-]+)/g;
-/** Parts of a target that repeat the changes of the record. */
-const REPEATED = /, (tags|routes) \[.*\]$/;
+const MENTION = /\b(node|user|policy) (\d+)(?: \(([^)]*)\))?|(svc:[a-z0-9-]+)/g;
 
 /** Splits a text at the objects that it names. */
 export function partsOf(text: string, record?: AuditRecord): Part[] {
@@ -68,22 +81,28 @@ export function partsOf(text: string, record?: AuditRecord): Part[] {
 /** Returns the actor of a record. For the key of a user, that is the user. */
 export const actorOf = ({ actor }: AuditRecord) => partsOf(actor.replace(/^API key \S+ of (?=user )/, ''));
 
-/** Returns what the actor of a record did, such as "renamed", and a machine. */
+/** Returns what the actor of a record did, such as "renamed", a node, and further details in parentheses. */
 export function sentenceOf(record: AuditRecord): Part[] {
-  const phrase = ACTIONS[record.action] ?? `ran|run ${record.action} %`;
+  const phrase = ACTIONS[record.action] ?? `called|call ${record.action}`;
   const [, past, infinitive, rest] = /^(\w+)\|(\w+)(.*)$/.exec(phrase)!;
-  const isRefused = record.result === 'refused';
-  const [before, after = ''] = `${isRefused ? `tried to ${infinitive}` : past}${rest}`.split('%');
-  const target = record.changes.length > 0 ? record.target.replace(REPEATED, '') : record.target;
-  // A refused creation has no target.
-  const missing = before.trim().includes(' ', isRefused ? 'tried to '.length : 0) ? '' : record.action.split('.')[0];
-  const named = rest.includes('%') ? partsOf(target || missing, record) : target ? partsOf(` (${target})`, record) : [];
-  return [before, ...named, after].filter(Boolean);
+  const [before, after] = `${record.result === 'refused' ? `tried to ${infinitive}` : past}${rest}`.split('%');
+  const target = readableTarget(record);
+  const note = (details: string) => (details ? partsOf(` (${details})`, record) : []);
+  if (after === undefined) return [before, ...note(target)];
+  const { subject, details } = splitTarget(target);
+  const named = subject ? withSubject(before, partsOf(subject, record)) : [withoutSubject(before, record.action)];
+  const newValue = /\.(rename|set_role|set_address|move)$/.test(record.action) && details.replace(/^\w+ /, ' to ');
+  return [...named, after, ...(newValue ? partsOf(newValue, record) : note(details))].filter(Boolean);
 }
 
-/** Returns true if a target names exactly this object, such as `node 7` and not `node 70`. */
-export const names = (target: string, object: string) =>
-  target
-    .split(object)
-    .slice(1)
-    .some((rest) => !/^[\w-]/.test(rest));
+/** A user without a known name is shown as "user 9", which must not follow "the user". */
+function withSubject(start: string, subject: Part[]): Part[] {
+  const isNamed = typeof subject[0] === 'string' ? !subject[0].startsWith('user ') : subject[0].name;
+  return [isNamed ? start : start.replace(/the user $/, ''), ...subject];
+}
+
+/** A refused request may have no target: it tried to create "a user", or to revoke "an API key". */
+function withoutSubject(start: string, action: string) {
+  const own = /the (user|service|DNS \w+) $/;
+  return own.test(start) ? start.replace(own, 'a $1') : start + nounOf(action);
+}
