@@ -305,6 +305,33 @@ async function cleanUp(admin) {
   assert.doesNotMatch(JSON.stringify(await administer('nodes list')), /attic/);
 }
 
+/** Brings back a removed node by a restore and by an undo, until it is removed as stolen. */
+async function undoRemoval(admin) {
+  async function remove(isStolen) {
+    await admin.visit('nodes?q=shed');
+    await admin.click('Actions for shed');
+    await admin.page.getByRole('menuitem', { name: 'Remove' }).click();
+    await admin.field('Lost or stolen').setChecked(isStolen);
+    await admin.confirm('Remove');
+  }
+  await register(['shed']);
+  await remove(false);
+  await admin.visit('nodes/deleted');
+  await admin.click('Restore shed');
+  await admin.see('1 node will return');
+  await admin.confirm('Restore');
+  await remove(false);
+  const [{ id }] = await administer('audit list --object shed --action node.delete');
+  await admin.visit('audit?object=shed');
+  await admin.click(`Undo record ${id}`);
+  await admin.page.getByRole('menuitem', { name: 'Undo this change' }).click();
+  await admin.see('1 node will return');
+  await admin.confirm('Undo');
+  await remove(true);
+  await admin.visit('nodes/deleted?q=shed');
+  await admin.see('No deleted node was found');
+}
+
 module.exports = async ({ open }) => {
   await startTailnet();
   const [admin, key] = [await open(), await createKey()];
@@ -324,6 +351,7 @@ module.exports = async ({ open }) => {
   await keepTheOnlyRouter(admin);
   await dnsOfGroups(admin);
   await cleanUp(admin);
+  await undoRemoval(admin);
   await offboard(admin);
   await revokeAsStolen(admin);
   await manyUsers(admin);

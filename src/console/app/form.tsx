@@ -14,7 +14,7 @@ export interface Field {
   /** Name of the value in the request, by which the server reports it. */
   name: string;
   label: string;
-  type?: 'checkbox' | 'date' | 'number' | 'password' | 'textarea';
+  type?: 'checkbox' | 'date' | 'datetime-local' | 'number' | 'password' | 'textarea';
   /** Labels by value, for a list to choose from. After a first value that is empty, the user must choose. */
   options?: [string, string][];
   /** Values that a text field offers while the user types. */

@@ -67,9 +67,21 @@ export const approve = (machines: Machine[]) => ({
 
 export const remove = (machines: Machine[]) => ({
   title: `Remove ${named(machines)}`,
-  content: <p>These lose their access and their addresses, and must log in again: {listed(machines)}.</p>,
+  content: (
+    <p>These lose their access: {listed(machines)}. You can restore a node for seven days, unless it is ephemeral.</p>
+  ),
+  fields: [
+    {
+      name: 'stolen',
+      label: 'Lost or stolen',
+      type: 'checkbox' as const,
+      hint: 'Makes the removal permanent: neither a restore nor an undo brings the node back.',
+    },
+  ],
   isDestructive: true,
-  action: forEach(machines, ({ id }) => [path`DELETE /v1/node/${id}`]),
+  action: forEach(machines, ({ id }, { stolen }) => [
+    stolen ? path`DELETE /v1/node/${id}/stolen` : path`DELETE /v1/node/${id}`,
+  ]),
 });
 
 const rename = ({ id, givenName }: Machine) => ({

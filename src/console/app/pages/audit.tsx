@@ -1,6 +1,6 @@
 // Audit log, newest first, in pages.
 
-import { Download, ScrollText, X } from 'lucide-preact';
+import { Download, ScrollText, Undo2, X } from 'lucide-preact';
 import { call } from '../api';
 import { Changes, Sentence } from '../audit/record';
 import { now } from '../clock';
@@ -11,6 +11,7 @@ import { Menu } from '../menu';
 import { link, route, setParameters } from '../route';
 import type { AuditPage, AuditRecord } from '../types';
 import { Empty, Icon, Loaded, Page, Search } from '../ui';
+import { UndoMenu, canUndo, undoByActor } from '../undo/records';
 
 const FILTERS = ['actor', 'action', 'object', 'target', 'result', 'since', 'until'];
 const PAGE_RECORDS = '50';
@@ -41,6 +42,7 @@ export function Audit() {
   const filters: Filters = Object.fromEntries(FILTERS.map((name) => [name, query.get(name) ?? '']));
   const before = query.get('before') ?? '';
   const page = read<AuditPage>(`/v1/audit?${new URLSearchParams({ ...filters, before, limit: PAGE_RECORDS })}`);
+  const actors = [...new Set(page.data?.records.map((record) => record.actor).filter(Boolean))].sort();
   const show = ({ records, next }: AuditPage) => (
     <>
       {records.length === 0 && (
@@ -75,18 +77,25 @@ export function Audit() {
       title="Audit log"
       summary="Who changed what. Reads are not recorded."
       actions={
-        <DialogButton icon={Download} dialog={dialog}>
-          Export
-        </DialogButton>
+        <>
+          {canUndo() && (
+            <DialogButton icon={Undo2} dialog={() => undoByActor(filters.actor, actors)}>
+              Undo changes
+            </DialogButton>
+          )}
+          <DialogButton icon={Download} dialog={dialog}>
+            Export
+          </DialogButton>
+        </>
       }
     >
-      <Toolbar filters={filters} records={page.data?.records ?? []} />
+      <Toolbar filters={filters} actors={actors} />
       <Loaded from={page} show={show} />
     </Page>
   );
 }
 
-function Toolbar({ filters, records }: { filters: Filters; records: AuditRecord[] }) {
+function Toolbar({ filters, actors }: { filters: Filters; actors: string[] }) {
   const choice = (title: string, name: string, values: Record<string, string>) => {
     const chosen =
       filters[name] && (Object.keys(values).find((label) => values[label] === filters[name]) ?? filters[name]);
@@ -101,7 +110,6 @@ function Toolbar({ filters, records }: { filters: Filters; records: AuditRecord[
       </Menu>
     );
   };
-  const actors = [...new Set(records.map((record) => record.actor).filter(Boolean))].sort();
   return (
     <div class="toolbar">
       <Search
@@ -176,6 +184,7 @@ const Day = ({ day, records }: { day: string; records: AuditRecord[] }) => (
             <Changes record={record} />
           </div>
           <span class="origin">{[record.source, record.replica].filter(Boolean).join(' at ')}</span>
+          <UndoMenu record={record} />
         </li>
       ))}
     </ol>

@@ -23,12 +23,15 @@ import { type Order, sorted } from '../table';
 import { count, grouped } from '../text';
 import type { Machine } from '../types';
 import { Button, Empty, Loaded, Page, Search } from '../ui';
+import { DELETED, DeletedLink, DeletedNodes } from '../undo/deleted';
 
 export function Machines() {
   const [{ id }, machines] = [route(), readMachines()];
+  if (id === DELETED) return <DeletedNodes />;
   if (id) return <Details id={id} machines={machines} />;
   const actions = (
     <>
+      <DeletedLink kind="node" />
       {can('devices:core') && !!machines.data?.length && <DialogButton dialog={cleanUp}>Clean up</DialogButton>}
       <Button kind="primary" icon={Plus} onClick={openAddDevice}>
         Add node

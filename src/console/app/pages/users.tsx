@@ -8,6 +8,7 @@ import { parameter, route, setParameters } from '../route';
 import { server } from '../settings';
 import { count, words } from '../text';
 import { Button, Empty, Loaded, Page, Search } from '../ui';
+import { DELETED, DeletedLink, DeletedUsers } from '../undo/deleted';
 import { createUser } from '../users/actions';
 import { UserPage } from '../users/details';
 import { inviteWithSso } from '../users/invite';
@@ -18,6 +19,7 @@ import { UserTable, roleOf, sourceOf, stateOf } from '../users/table';
 export function Users() {
   const [{ id }, people] = [route(), readPeople()];
   if (!id) return <List />;
+  if (id === DELETED) return <DeletedUsers />;
   const user = people.data?.find((person) => person.id === id);
   if (user) return <UserPage user={user} />;
   return (
@@ -89,7 +91,7 @@ function List() {
       </>
     );
   return (
-    <Page title="Users" summary={summary ?? '\u00a0'} actions={[invite, create]}>
+    <Page title="Users" summary={summary ?? '\u00a0'} actions={[<DeletedLink kind="user" />, invite, create]}>
       <Loaded from={people} show={show} />
     </Page>
   );

@@ -1,0 +1,94 @@
+// Recently deleted nodes and users, which can be restored.
+
+import { path } from '../api';
+import { DialogButton } from '../form';
+import { can, change, read } from '../live';
+import { parameter, setParameters } from '../route';
+import { type Column, Table } from '../table';
+import { count } from '../text';
+import { Button, Loaded, Page, Search, Time } from '../ui';
+import { NODE_COLUMNS, type RestoredNode, review } from './review';
+
+type Deleted = { id: string; name: string; deletedAt: string };
+type Kind = 'node' | 'user';
+
+/** Last part of the address of these pages, in the place of an ID. */
+export const DELETED = 'deleted';
+
+export const DeletedLink = ({ kind }: { kind: Kind }) => (
+  <a class="button" href={`#/${kind}s/${DELETED}`}>
+    Recently deleted
+  </a>
+);
+
+export const DeletedNodes = () => <DeletedPage<RestoredNode & Deleted> kind="node" columns={NODE_COLUMNS} />;
+
+export const DeletedUsers = () => (
+  <DeletedPage<Deleted & { email: string }>
+    kind="user"
+    columns={{ User: (user) => user.name, 'E-mail': (user) => user.email }}
+  />
+);
+
+function DeletedPage<T extends Deleted>({ kind, columns }: { kind: Kind; columns: Record<string, Column<T>> }) {
+  const list = read<Record<string, T[]>>(`/v1/deleted/${kind}`);
+  const query = parameter('q');
+  const rows = list.data?.[`${kind}s`].filter((row) => Object.values(row).join(' ').includes(query)) ?? [];
+  const canRestore = can(kind === 'node' ? 'devices:core' : 'users');
+  const actions = (row: T) => (
+    <div class="buttons">
+      <Button label={`Restore ${row.name}`} onClick={() => restore(kind, [row])}>
+        Restore
+      </Button>
+      {kind === 'node' && (
+        <DialogButton kind="destructive" about={row.name} dialog={() => markAsStolen(row)}>
+          Mark as stolen
+        </DialogButton>
+      )}
+    </div>
+  );
+  const show = () => (
+    <Table
+      rows={rows}
+      id={(row) => row.id}
+      columns={{
+        ...columns,
+        Deleted: { cell: (row) => <Time at={row.deletedAt} />, key: (row) => Date.parse(row.deletedAt) },
+      }}
+      order={{ column: 'Deleted', isDescending: true }}
+      actions={canRestore ? actions : undefined}
+      empty={`No deleted ${kind} was found.`}
+    />
+  );
+  return (
+    <Page
+      title={`Deleted ${kind}s`}
+      summary={`A deleted ${kind} can be restored for seven days.`}
+      back={[kind === 'node' ? 'Nodes' : 'Users', `#/${kind}s`]}
+      actions={
+        canRestore &&
+        rows.length > 1 && <Button onClick={() => restore(kind, rows)}>Restore {count(rows.length, kind)}</Button>
+      }
+    >
+      <div class="toolbar">
+        <Search label="Search" value={query} onChange={(q) => setParameters({ q })} />
+      </div>
+      <Loaded from={list} show={show} />
+    </Page>
+  );
+}
+
+const restore = (kind: Kind, rows: Deleted[]) =>
+  review({
+    title: `Restore ${rows.length === 1 ? rows[0].name : count(rows.length, kind)}`,
+    submit: 'Restore',
+    request: `POST /v1/deleted/${kind}/restore`,
+    body: { ids: rows.map((row) => row.id) },
+  });
+
+const markAsStolen = ({ id, name }: Deleted) => ({
+  title: `Mark ${name} as stolen`,
+  content: <p>The deletion becomes permanent: neither a restore nor an undo brings this node back.</p>,
+  isDestructive: true,
+  action: () => change(path`DELETE /v1/node/${id}/stolen`),
+});

@@ -1,0 +1,56 @@
+// Undoing one audit record, or everything that one actor did since a time.
+
+import type { DialogProps } from '../form';
+import { can } from '../live';
+import { Menu } from '../menu';
+import type { AuditRecord } from '../types';
+import { review } from './review';
+
+/** Scopes whose changes can be undone. The server checks the scope of each change. */
+const SCOPES = [
+  'devices:core',
+  'devices:routes',
+  'devices:posture_attributes',
+  'users',
+  'policy_file',
+  'dns',
+  'services',
+  'feature_settings',
+];
+
+export const canUndo = () => SCOPES.some(can);
+
+const undo = (title: string, body: object) => review({ title, submit: 'Undo', request: 'POST /v1/undo', body });
+
+const undoSince = (actor: string, since: string) =>
+  undo(`Undo the changes of ${actor} since ${new Date(since).toLocaleString()}`, { actor, since });
+
+export function UndoMenu({ record: { id, actor, time, result, chain } }: { record: AuditRecord }) {
+  if (!canUndo() || result !== 'done' || chain !== 'changes') return null;
+  const items = [
+    { label: 'Undo this change', onSelect: () => undo(`Undo record ${id}`, { record: id }) },
+    { label: 'Undo this and all later changes by this actor', onSelect: () => undoSince(actor, time) },
+  ];
+  return <Menu label={`Undo record ${id}`} items={items} />;
+}
+
+export const undoByActor = (actor: string, suggestions: string[]): DialogProps => ({
+  title: 'Undo the changes of a person or credential',
+  submit: 'Preview',
+  fields: [
+    {
+      name: 'actor',
+      label: 'Actor',
+      value: actor,
+      suggestions,
+      hint: 'A user, the prefix of an API key, or the ID of an OAuth client.',
+    },
+    {
+      name: 'since',
+      label: 'Since',
+      type: 'datetime-local',
+      hint: 'In your time zone. Changes can be undone for seven days.',
+    },
+  ],
+  action: async (values) => undoSince(values.actor.trim(), new Date(values.since).toISOString()),
+});
