@@ -52,6 +52,7 @@ const OPTIONAL: &[Rows] = rows! {
     ["logins"], CURRENT => logins::run;
     ["api"], CURRENT => api::run;
     ["policy"], [] => policy::run;
+    ["preview"], [] => policy::preview::run;
     ["tailnets"], CURRENT => tailnets::run;
     ["hostile"], CURRENT => tailnets::hostile::run;
     ["headscale"], headscale::SIDES => headscale::run;

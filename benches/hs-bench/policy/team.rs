@@ -219,7 +219,10 @@ impl Team {
 
     /// Sets the policy. Rule `moved` has another destination than usual.
     pub(super) fn set_policy(&mut self, moved: Option<usize>) -> anyhow::Result<Change> {
-        let text = policy(self.nodes, moved);
+        self.set_policy_text(policy(self.nodes, moved))
+    }
+
+    pub(super) fn set_policy_text(&mut self, text: String) -> anyhow::Result<Change> {
         let (_, change) = self.apply(Op::SetPolicy(v1::SetPolicy {
             text,
             author: "bench".into(),
