@@ -103,7 +103,7 @@ cli-targets:
 advisories:
 	@$(STAGE) advisories .ci/advisories $(ADVISORY_DB)
 
-# SEED=N SEEDS=1 repeats one seed, TIER=log, cluster, liveness, careless, netmaps, attacker or tailnets selects one tier, and
+# SEED=N SEEDS=1 repeats one seed, TIER=log, cluster, liveness, careless, netmaps, changes, attacker or tailnets selects one tier, and
 # SHRINK=1 reduces the first failure.
 # BUG=name plants a known bug (chaos-tests/planted), and the run must fail.
 # Only a run without SEED, SEEDS, TIER and BUG resumes and writes the report. Such a run uses the optimised profile
@@ -116,7 +116,7 @@ SIMULATION = $(SOURCES) $(CARGO_TEST) --profile $(SERIES_PROFILE) --test simulat
 SIMULATE = $(if $(SELECTED),,.ci/report) env HYDRASCALE_SIM_SEED=$(SEED) HYDRASCALE_SIM_SEEDS=$(SEEDS) \
   HYDRASCALE_SIM_BUG=$(BUG) HYDRASCALE_SIM_SHRINK=$(SHRINK) $(SIMULATION) -- --ignored --nocapture --test-threads 1
 simulate: setup-build
-	$(if $(filter-out log cluster liveness careless netmaps attacker tailnets,$(TIER)),$(error TIER=$(TIER) is not a tier: use log, cluster, liveness, careless, netmaps, attacker or tailnets))
+	$(if $(filter-out log cluster liveness careless netmaps changes attacker tailnets,$(TIER)),$(error TIER=$(TIER) is not a tier: use log, cluster, liveness, careless, netmaps, changes, attacker or tailnets))
 	@.ci/tools python
 	@$(STAGE) simulate-build $(SIMULATION) --no-run
 	@$(STAGE) simulate $(SIMULATE) chosen_seeds_of_the_$(TIER)

@@ -37,8 +37,9 @@ def simulation(results):
 
 
 def commands(results):
-    # The attacker and the careless operator do not count their commands.
-    tiers = {name: tier for name, tier in results.items() if not name.endswith(("long-runs", "attacker", "careless"))}
+    # These tiers do not count applied and refused commands.
+    uncounted = ("long-runs", "attacker", "careless", "changes")
+    tiers = {name: tier for name, tier in results.items() if not name.endswith(uncounted)}
     sources = {name: [tier["commands"]] for name, tier in tiers.items()}
     if "long-runs" in results:
         sources["real processes"] = [run.get("commands", {}) for run in results["long-runs"]["runs"]]

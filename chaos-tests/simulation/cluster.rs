@@ -47,6 +47,7 @@ fn plan(tier: Tier, seed: u64) -> Plan {
         | Tier::Careless
         | Tier::Attacker
         | Tier::Tailnets
+        | Tier::Changes
         | Tier::Netmaps => Plan::of(seed),
     }
 }

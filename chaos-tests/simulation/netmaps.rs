@@ -2,6 +2,7 @@
 //! `netmaps/DESIGN.md`.
 
 mod administrator;
+pub(crate) mod changes;
 mod client;
 mod committed;
 mod credentials;
@@ -22,6 +23,7 @@ use tokio::time::sleep;
 
 use self::committed::Committed;
 use self::credentials::Uses;
+pub(crate) use self::netmap::includes;
 use self::netmap::{Netmap, Paths};
 pub(crate) use self::services::{Services, config};
 pub(crate) use self::session::{Session, WIDE_WINDOW};

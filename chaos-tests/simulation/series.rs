@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::netmaps::changes;
 use crate::{attacker, cluster, log, tailnets};
 
 /// Number of seeds from which a series must cover every command and every fault.
@@ -70,14 +71,17 @@ pub(crate) enum Tier {
     Tailnets,
     /// Map streams of one replica, without a network.
     Netmaps,
+    /// Previews, undos and audit records, compared with netmaps.
+    Changes,
 }
 
 impl Tier {
-    pub(crate) const ALL: [Self; 7] = [
+    pub(crate) const ALL: [Self; 8] = [
         Self::Log,
         Self::Attacker,
         Self::Tailnets,
         Self::Netmaps,
+        Self::Changes,
         Self::Cluster,
         Self::Liveness,
         Self::Careless,
@@ -92,6 +96,7 @@ impl Tier {
             Self::Attacker => "attacker",
             Self::Tailnets => "tailnets",
             Self::Netmaps => "netmaps",
+            Self::Changes => "changes",
         }
     }
 
@@ -103,6 +108,7 @@ impl Tier {
             Self::Attacker => return attacker::run(seed, planted),
             Self::Tailnets => return tailnets::run(seed, planted),
             Self::Netmaps => return crate::netmaps::local::report(seed, planted),
+            Self::Changes => return changes::run(seed, planted),
             Self::Log => {}
         }
         plant(planted);
@@ -123,7 +129,7 @@ impl Tier {
                 return cluster::shrink_and_save(self, failed, planted);
             }
             Self::Attacker => return attacker::shrink(failed, planted),
-            Self::Careless | Self::Tailnets | Self::Netmaps => {
+            Self::Careless | Self::Tailnets | Self::Netmaps | Self::Changes => {
                 return format!("{failed}\nThis tier does not shrink its logs.");
             }
             Self::Log => {}
@@ -242,7 +248,9 @@ impl Series {
         if self.reports.is_empty() {
             void.push("no seed has run".to_owned());
         }
-        if self.reports.len() < COVERING_SEEDS {
+        // Each seed of the changes tier tries every command.
+        let covering = if self.tier == Tier::Changes { 2 } else { COVERING_SEEDS };
+        if self.reports.len() < covering {
             return void;
         }
         let (counts, coverage) = self.totals();
@@ -258,6 +266,9 @@ impl Series {
         }
         if self.tier == Tier::Attacker {
             return zero(attacker::REQUIRED_COUNTS.map(str::to_owned).into()).collect();
+        }
+        if self.tier == Tier::Changes {
+            return zero(changes::required_counts()).collect();
         }
         if self.tier == Tier::Tailnets {
             return zero(tailnets::REQUIRED_COUNTS.map(str::to_owned).into()).collect();
@@ -340,7 +351,8 @@ pub(crate) fn chosen_bug() -> Option<Bug> {
 
 fn run_chosen(tier: Tier) {
     let first = number("HYDRASCALE_SIM_SEED", 1);
-    let seeds = first..first.saturating_add(number("HYDRASCALE_SIM_SEEDS", 2_000));
+    let default = if tier == Tier::Changes { 200 } else { 2_000 };
+    let seeds = first..first.saturating_add(number("HYDRASCALE_SIM_SEEDS", default));
     let mut series = Series::new(tier, seeds);
     series.planted = chosen_bug();
     series.resume();
@@ -387,4 +399,10 @@ fn chosen_seeds_of_the_attacker_tier() {
 #[ignore = "run by `make simulate`"]
 fn chosen_seeds_of_the_tailnets_tier() {
     run_chosen(Tier::Tailnets);
+}
+
+#[test]
+#[ignore = "run by `make simulate`"]
+fn chosen_seeds_of_the_changes_tier() {
+    run_chosen(Tier::Changes);
 }

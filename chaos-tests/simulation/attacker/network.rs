@@ -14,7 +14,7 @@ use hydrascale_types::{NodeId, Timestamp};
 use super::decisions::Decision;
 use super::oracle::{Change, Kind, Oracle, Violation, require};
 use super::policy::{FIRST_PORT, REQUESTABLE, SOURCES};
-use crate::netmaps::config;
+use crate::netmaps::{config, includes};
 
 /// Node that no request names.
 pub(super) const OBSERVER: NodeId = NodeId(1);
@@ -108,23 +108,6 @@ impl Network {
                 .map(|source| source.1)
         })
     }
-}
-
-/// Returns true if a source of a packet filter includes the address.
-fn includes(source: &str, address: IpAddr) -> bool {
-    let bits = |address| match address {
-        IpAddr::V4(address) => address.to_ipv6_mapped().to_bits(),
-        IpAddr::V6(address) => address.to_bits(),
-    };
-    let parse = |text: &str| bits(text.parse().unwrap());
-    if let Some((first, last)) = source.split_once('-') {
-        return (parse(first)..=parse(last)).contains(&bits(address));
-    }
-    let Some((start, length)) = source.split_once('/') else {
-        return source == "*" || parse(source) == bits(address);
-    };
-    let free = if start.contains(':') { 128 } else { 32 } - length.parse::<u32>().unwrap();
-    (parse(start) ^ bits(address)).checked_shr(free).unwrap_or(0) == 0
 }
 
 impl Oracle {

@@ -34,18 +34,18 @@ const ROUNDS: u32 = 150;
 /// Maximum number of open map streams.
 const STREAMS_MAX: usize = 6;
 /// Time in which the replica sends all changes.
-const DELIVERY: Duration = Duration::from_millis(600);
+pub(super) const DELIVERY: Duration = Duration::from_millis(600);
 const START: Timestamp = Timestamp::from_unix_ms(1_700_000_000_000);
 
-struct Stream {
+pub(super) struct Stream {
     _session: Session,
     body: Body,
-    netmap: Netmap,
+    pub(super) netmap: Netmap,
 }
 
 impl Stream {
     /// Merges all messages that have arrived; returns false if the stream has ended.
-    async fn read(&mut self) -> bool {
+    pub(super) async fn read(&mut self) -> bool {
         while let Ok(message) = timeout(Duration::from_millis(1), self.body.next_message()).await {
             match message {
                 Some(message) => self.netmap.take(message),
@@ -56,23 +56,43 @@ impl Stream {
     }
 }
 
-struct Replica {
-    cluster: Cluster,
-    log: LocalControl,
+pub(super) struct Replica {
+    pub(super) cluster: Cluster,
+    pub(super) log: LocalControl,
     services: Services,
-    generator: Generator,
-    rng: StdRng,
-    streams: BTreeMap<NodeId, Stream>,
+    pub(super) generator: Generator,
+    pub(super) rng: StdRng,
+    pub(super) streams: BTreeMap<NodeId, Stream>,
+    pub(super) tasks: JoinSet<()>,
 }
 
 impl Replica {
+    pub(super) async fn start(seed: u64, generator: Generator) -> Self {
+        let (cluster, log) = Tailnet::builder().at(START).start().await;
+        let mut tasks = JoinSet::new();
+        Self {
+            services: Services::start(&cluster, &mut tasks),
+            cluster,
+            log,
+            generator,
+            rng: StdRng::seed_from_u64(seed),
+            streams: BTreeMap::new(),
+            tasks,
+        }
+    }
+
     /// Opens a stream for one more node, if it has none.
-    async fn open_stream(&mut self) -> Option<()> {
+    pub(super) async fn open_stream(&mut self) -> Option<()> {
         let state = self.cluster.state();
         let viewer = Viewer::of(state.nodes().choose(&mut self.rng)?);
         if self.streams.len() >= STREAMS_MAX || self.streams.contains_key(&viewer.id) {
             return None;
         }
+        self.connect(viewer).await
+    }
+
+    /// Opens a stream for this node.
+    pub(super) async fn connect(&mut self, viewer: Viewer) -> Option<()> {
         let session = Session::open(&self.services, viewer.machine_key, WIDE_WINDOW).await?;
         let (body, message) = session.map(viewer, false).await?;
         let mut netmap = Netmap::new(viewer);
@@ -139,7 +159,7 @@ fn rename_owner(state: &State, rng: &mut StdRng) -> Op {
 
 /// Returns the next step by which a node becomes a host of a service, or is drained or restored as one.
 /// Generated commands rarely get that far.
-fn service_step(state: &State, rng: &mut StdRng) -> Op {
+pub(super) fn service_step(state: &State, rng: &mut StdRng) -> Op {
     let name = "svc:shared".to_owned();
     let nodes = state.nodes().filter(|node| node.is_authorized());
     let node = nodes.take(2).choose(rng);
@@ -172,7 +192,7 @@ fn service_step(state: &State, rng: &mut StdRng) -> Op {
 }
 
 /// Returns the next step by which a node becomes a regional router of one subnet, or changes as one.
-fn router_step(state: &State, rng: &mut StdRng) -> Op {
+pub(super) fn router_step(state: &State, rng: &mut StdRng) -> Op {
     const SUBNET: &str = "10.1.0.0/16";
     let node = state.nodes().filter(|node| node.is_authorized()).take(3).choose(rng);
     let Some(node) = node.filter(|_| state.routes_regionally()) else {
@@ -209,16 +229,7 @@ fn router_step(state: &State, rng: &mut StdRng) -> Op {
 fn run(seed: u64) -> Result<usize, String> {
     blocking::simulate(|| Duration::ZERO);
     block_on_paused(Box::pin(async {
-        let (cluster, log) = Tailnet::builder().at(START).start().await;
-        let mut tasks = JoinSet::new();
-        let mut replica = Replica {
-            services: Services::start(&cluster, &mut tasks),
-            cluster,
-            log,
-            generator: Generator::for_cluster(seed),
-            rng: StdRng::seed_from_u64(seed),
-            streams: BTreeMap::new(),
-        };
+        let mut replica = Replica::start(seed, Generator::for_cluster(seed)).await;
         let mut grants = 0;
         for round in 0..ROUNDS {
             replica.open_stream().await;

@@ -1,6 +1,7 @@
 //! Netmap of a client, and its comparison with the netmap of a committed state.
 
 use std::fmt::Debug;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use hydrascale_netmap::testing::client::Client;
@@ -51,7 +52,7 @@ pub(super) enum Paths {
 #[derive(Clone, Debug)]
 pub(super) struct Netmap {
     pub(super) viewer: Viewer,
-    client: Client,
+    pub(super) client: Client,
     lock: Option<TkaInfo>,
 }
 
@@ -125,6 +126,12 @@ impl Netmap {
         warnings.contains_key("hydrascale-control-degraded")
     }
 
+    /// Returns true if the client exchanges packets with this peer.
+    pub(super) fn trusts(&self, peer: &Node) -> bool {
+        let is_locked = self.lock.as_ref().is_some_and(|lock| !lock.head.is_empty());
+        !peer.expired && (!is_locked || peer.key_signature.is_some())
+    }
+
     pub(super) fn grants(&self) -> Vec<Grant> {
         let peers = self.client.peers.values().map(|peer| {
             let allowed = peer.allowed_ips.iter().flatten().map(ToString::to_string);
@@ -182,6 +189,35 @@ impl Netmap {
         }
         same("the dial plan", &has.dial_plan, &due.dial_plan)?;
         same("the lock", &self.lock, &expected.lock)
+    }
+}
+
+/// Returns true if an address, a prefix or a range in a packet filter includes the address.
+pub(crate) fn includes(entry: &str, address: IpAddr) -> bool {
+    let (first, last) = address_range(entry);
+    let has_family = entry == "*" || entry.contains(':') == address.is_ipv6();
+    has_family && (first..=last).contains(&bits(address))
+}
+
+/// Returns the first and the last address of an entry in a packet filter.
+pub(super) fn address_range(entry: &str) -> (u128, u128) {
+    let parse = |text: &str| bits(text.parse().expect("a filter has valid addresses"));
+    if entry == "*" {
+        (0, u128::MAX)
+    } else if let Some((start, length)) = entry.split_once('/') {
+        let offset = if start.contains(':') { 0 } else { 96 };
+        let fixed_bits = offset + length.parse::<u32>().expect("a filter has valid prefixes");
+        (parse(start), parse(start) | u128::MAX.checked_shr(fixed_bits).unwrap_or(0))
+    } else {
+        let (first, last) = entry.split_once('-').unwrap_or((entry, entry));
+        (parse(first), parse(last))
+    }
+}
+
+const fn bits(address: IpAddr) -> u128 {
+    match address {
+        IpAddr::V4(address) => address.to_ipv6_mapped().to_bits(),
+        IpAddr::V6(address) => address.to_bits(),
     }
 }
 

@@ -23,7 +23,7 @@ use hydrascale_proto::state::v1::{
 };
 
 use self::commands::Phase;
-pub use self::commands::{Queue, Undoable, required_level};
+pub use self::commands::{Queue, Undoable, is_cluster_command, required_level};
 use self::result::{OpResult, refuse};
 pub use self::result::{decode_outcome, encode_outcome, is_policy_changed, login_not_found};
 pub use self::txn::ApplyContext;

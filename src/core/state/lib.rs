@@ -44,7 +44,7 @@ pub use self::apply::precondition::state_changed;
 pub use self::apply::work::{is_entry_full, is_operation_too_large};
 pub use self::apply::{
     Applied, ApplyContext, ApplyError, Queue, Undoable, decode_outcome, encode_outcome,
-    is_policy_changed, login_not_found, required_level,
+    is_cluster_command, is_policy_changed, login_not_found, required_level,
 };
 pub use self::audit::{
     AUDIT_APPROVAL_ACTION, AUDIT_REPAIR_ACTION, AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION,

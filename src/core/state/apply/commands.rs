@@ -232,6 +232,11 @@ commands! {
     DequeueEvents => dequeue_events, MIN, Tailnet, Ready, Unlimited,       Admin, Own, No(SERVER);
 }
 
+/// Returns true if a command changes the cluster as a whole, rather than one tailnet.
+pub fn is_cluster_command(op: &Op) -> bool {
+    Place::of(op) == Place::Cluster
+}
+
 fn batch_level(batch: &v1::Batch) -> u32 {
     let ops = batch.commands.iter().filter_map(|command| command.op.as_ref());
     ops.map(required_level).fold(MIN, u32::max)

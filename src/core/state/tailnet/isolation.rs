@@ -3,7 +3,7 @@
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Quota, Refusal, RefusalCode};
 
-use crate::apply::commands::{Phase, Place};
+use crate::apply::commands::{Phase, is_cluster_command};
 use crate::apply::result::{OpResult, forbidden, refuse};
 use crate::apply::txn::Txn;
 use crate::{QUOTAS, State, reason};
@@ -66,7 +66,7 @@ pub(crate) fn check_operation(state: &State, op: &Op) -> Result<(), Refusal> {
     if Phase::of(op) == Phase::Open && state.is_closed() {
         return Err(forbidden(reason::tailnet_closed()));
     }
-    match Place::of(op) == Place::Cluster {
+    match is_cluster_command(op) {
         true => Err(forbidden(reason::command_of_cluster())),
         false => Ok(()),
     }
