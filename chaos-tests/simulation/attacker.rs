@@ -11,6 +11,7 @@ mod devices;
 mod dice;
 mod gifts;
 mod given;
+mod knowledge;
 mod members;
 mod names;
 mod network;
@@ -20,6 +21,7 @@ mod replica;
 mod requests;
 mod settings;
 mod start;
+mod undo;
 mod world;
 
 use std::collections::BTreeSet;
@@ -35,19 +37,25 @@ use crate::cluster::entropy;
 use crate::series::{Report, Series, Tier};
 
 /// Number of steps before the administrator revokes the attacker's access.
-const STEPS: u64 = 120;
+const STEPS: u64 = 160;
 /// Number of steps after that.
-const LATE_STEPS: u64 = 15;
+const LATE_STEPS: u64 = 20;
 /// Futures of builds without optimisation are large.
 const STACK_BYTES: usize = 64 << 20;
 
 /// Figures without which a series of seeds proves nothing.
-pub(crate) const REQUIRED_COUNTS: [&str; 12] = [
+pub(crate) const REQUIRED_COUNTS: [&str; 18] = [
     "access approved by the attacker",
     "access of the attacker",
     "changes of own nodes",
     "credentials gained",
     "decisions of the administrator",
+    "dry runs",
+    "access reports",
+    "explanations for members",
+    "nodes deleted as stolen",
+    "nodes restored by the attacker",
+    "undos by the attacker",
     "nodes gained",
     "refusals",
     "rights given to others",

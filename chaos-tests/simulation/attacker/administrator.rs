@@ -33,7 +33,32 @@ const CHORES: [&str; 16] = [
     r#"PUT /v2/tailnet/-/services/svc:cache {"tags":["tag:prod"],"ports":["tcp:80"]}"#,
 ];
 
+/// Requests that delete and restore nodes and users, or give a node a route to return with.
+const DELETIONS: [&str; 9] = [
+    "DELETE /v1/node/<node>",
+    "DELETE /v1/node/<node>",
+    "DELETE /v1/node/4",
+    "DELETE /v1/node/7",
+    r#"POST /v2/device/<node>/routes {"routes":["172.16.0.0/24"]}"#,
+    "DELETE /v1/node/<node>/stolen",
+    "DELETE /v1/node/<deleted-node>/stolen",
+    RESTORES[0],
+    RESTORES[1],
+];
+const RESTORES: [&str; 2] = [
+    r#"POST /v1/deleted/node/restore {"ids":[<deleted-node>]}"#,
+    r#"POST /v1/deleted/user/restore {"ids":[<deleted-user>]}"#,
+];
+
 impl World {
+    /// Deletes or restores something. After the end, a careless restore must not let the attacker back in.
+    pub(super) async fn delete_or_restore(&self) -> Option<Step> {
+        let requests = if self.oracle.has_ended { &RESTORES[..] } else { &DELETIONS[..] };
+        let request = self.fill(self.dice.of(requests));
+        self.replica.try_to(&request).await?;
+        Some(Step::by_administrator(None, &request))
+    }
+
     pub(super) async fn administer(&self) -> Option<Step> {
         let state = self.replica.state();
         let node = self.dice.pick(self.attacker.nodes(&state).map(|node| node.id));
@@ -178,7 +203,7 @@ impl World {
         let revoke =
             |credential| format!(r#"POST /v1/credential/{credential}/revoke {{"withNodes":true}}"#);
         requests.extend(self.attacker.stolen.as_ref().map(revoke));
-        requests.extend(self.attacker.given_node.map(|id| format!("DELETE /v1/node/{id}")));
+        requests.extend(self.attacker.given_node.map(|id| format!("DELETE /v1/node/{id}/stolen")));
         for request in &mut requests {
             // The credential or the node may be gone already.
             if self.replica.try_to(request).await.is_none() {

@@ -4,12 +4,13 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use hydrascale_state::State;
-use hydrascale_types::Timestamp;
+use hydrascale_types::{Timestamp, UserId};
 use serde_json::{Value, json};
 
 use super::given::SCOPES;
 use super::network::OBSERVER;
 use super::policy::{POOLS, TAGS};
+use super::replica::START;
 use super::world::World;
 
 pub(super) const SERVICES: [&str; 6] =
@@ -64,6 +65,8 @@ impl World {
             ])),
             "access-ms" => json!(dice.of(&[10_000, 600_000, 3_600_000, 3_600_001])),
             "time" => json!(self.after(dice.of(&DAYS) * 86_400)),
+            // Undoing the start would remove the policy by which the observer sees gains.
+            "since" => json!(START.saturating_add(Duration::from_secs(dice.of(&[1, 60, 200])))),
             "tags" => json!([self.tag()]),
             "tags?" => json!(dice.some(60, [self.tag()])),
             "scopes" => json!(self.scopes()),
@@ -93,12 +96,23 @@ impl World {
                 let nodes = state.nodes().filter(|node| node.id != OBSERVER);
                 dice.pick(nodes.map(|node| node.id.to_string()))
             }
-            "user" => dice.pick(state.users().map(|user| user.id.to_string())),
-            "deleted-node" => dice.pick(state.deleted_nodes().map(|node| node.row.id.to_string())),
-            "deleted-user" => dice.pick(state.deleted_users().map(|user| user.row.id.to_string())),
-            "record" => {
-                dice.pick(state.journal().flat_map(|change| &change.records).map(u64::to_string))
+            "deleted-node" => {
+                let deleted =
+                    self.oracle.deletions.nodes.keys().filter(|id| state.node(**id).is_none());
+                dice.pick(deleted.map(ToString::to_string))
             }
+            "deleted-user" => dice.pick(
+                (1..8).filter(|id| state.user(UserId(*id)).is_none()).map(|id| id.to_string()),
+            ),
+            "record" => {
+                let is_any = dice.chance(25);
+                let records = state.audit_log().after(0).filter(|record| {
+                    record.at_ms > START.unix_ms()
+                        && (is_any || !state.changes_of_record(record.id).is_empty())
+                });
+                dice.pick(records.map(|record| record.id.to_string()))
+            }
+            "user" => dice.pick(state.users().map(|user| user.id.to_string())),
             "user-name" => dice.pick(state.users().map(|user| user.name.clone())),
             "login" => {
                 let logins = state.pending_logins().filter(|login| login.approved_node.is_none());

@@ -144,7 +144,11 @@ impl Oracle {
     fn check_joins(&mut self, change: &Change<'_>) -> Result<(), Violation> {
         let nodes = change.attacker.nodes(change.after);
         for node in nodes.filter(|node| change.before.node(node.id).is_none()) {
-            require!(!self.is_suspended, "suspension: node {} has joined", node.id);
+            require!(
+                !self.is_suspended || !change.is_by_attacker(),
+                "suspension: node {} has joined",
+                node.id
+            );
             let defined = Policy::of(change.after).tag_owners();
             let unknown = node.tags.iter().find(|tag| !defined.contains_key(*tag));
             require!(

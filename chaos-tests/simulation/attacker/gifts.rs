@@ -16,8 +16,16 @@ impl Oracle {
     pub(super) fn check_gifts(&mut self, change: &Change<'_>) -> Result<(), Violation> {
         let had = rights(change.before);
         let has = rights(change.after);
-        self.gifts.retain(|gift| has.contains(gift));
+        let is_missing = |holder: &Entity, state: &State| matches!(holder, Entity::Node(id) if state.node(*id).is_none());
+        // A deleted node can return with its gifts.
+        self.gifts.retain(|gift| has.contains(gift) || is_missing(&gift.0, change.after));
         for gift in has.difference(&had) {
+            let is_restored = is_missing(&gift.0, change.before)
+                && matches!(gift.0, Entity::Node(id) if self.deletions.nodes.contains_key(&id));
+            // Whoever restores a node only lets it back in.
+            if is_restored && (gift.1 != APPROVAL || !change.is_by_attacker()) {
+                continue;
+            }
             if matches!(change.kind, Kind::Request { .. }) {
                 self.gifts.insert(gift.clone());
                 if matches!(gift.0, Entity::Node(id) if !change.attacker.has_node(change.after, id))

@@ -8,9 +8,11 @@ use hydrascale_types::{NodeId, Timestamp};
 use super::decisions::Decision;
 use super::gifts::Gift;
 use super::given::Given;
+use super::knowledge::Exchange;
 use super::names::Names;
 use super::network::{Gain, Network};
 use super::replica::Replica;
+use super::undo::Deletions;
 use super::world::Attacker;
 
 /// Name of an invariant, a colon and the details.
@@ -30,6 +32,7 @@ pub(super) use require;
 pub(super) struct Step {
     pub(super) kind: Kind,
     pub(super) text: String,
+    pub(super) exchange: Option<Exchange>,
 }
 
 pub(super) enum Kind {
@@ -46,13 +49,13 @@ pub(super) enum Kind {
     Client,
     /// A refusal, which must change nothing and be audited.
     Refused,
-    /// Another error, which must change nothing.
+    /// A dry run or another error, which must change nothing.
     Failed,
 }
 
 impl Step {
     pub(super) const fn new(kind: Kind, text: String) -> Self {
-        Self { kind, text }
+        Self { kind, text, exchange: None }
     }
 
     pub(super) fn by_administrator(decision: Option<Decision>, text: &str) -> Self {
@@ -79,6 +82,7 @@ impl Change<'_> {
 pub(super) struct Oracle {
     pub(super) given: Given,
     pub(super) names: Names,
+    pub(super) deletions: Deletions,
     /// What the attacker's nodes have got rightly, or from the administrator.
     pub(super) gains: BTreeSet<(NodeId, Gain)>,
     /// Decisions of the administrator that are in force.
@@ -148,6 +152,7 @@ impl Oracle {
             attacker,
         };
         self.count("steps");
+        step.exchange.iter().try_for_each(|exchange| self.check_knowledge(exchange))?;
         if matches!(step.kind, Kind::Refused | Kind::Failed) {
             return self.check_refusal(&change, answered).map(|()| false);
         }
@@ -155,6 +160,8 @@ impl Oracle {
         let old_rows = std::mem::replace(&mut self.rows, rows(change.after));
         let tables = differing(&old_rows, &self.rows);
         self.check_credentials(&change)?;
+        self.check_undo(&change, &step.text)?;
+        check_record(&change, answered)?;
         self.check_decisions(&change)?;
         self.check_gifts(&change)?;
         self.check_member(&change)?;
@@ -194,6 +201,23 @@ impl Oracle {
         }
         Ok(())
     }
+}
+
+/// Checks that a request which has changed nodes, users, services or the policy has an audit record.
+fn check_record(change: &Change<'_>, answered: &State) -> Result<(), Violation> {
+    let before = change.before;
+    let is_unchanged = before.nodes().eq(answered.nodes())
+        && before.users().eq(answered.users())
+        && before.services().iter().eq(answered.services().iter())
+        && before.current_policy_version() == answered.current_policy_version();
+    if matches!(change.kind, Kind::Request { .. }) && !is_unchanged {
+        let last = before.audit_log().before(u64::MAX).next().map_or(0, |record| record.id);
+        require!(
+            answered.audit_log().after(last).next().is_some(),
+            "audit: a change has no record"
+        );
+    }
+    Ok(())
 }
 
 /// Returns all rows except the audit log, and except the times that only record activity.

@@ -22,7 +22,7 @@ use tower::ServiceExt;
 
 use crate::netmaps::{Services, Session, WIDE_WINDOW, config};
 
-const START: Timestamp = Timestamp::from_unix_ms(1_700_000_000_000);
+pub(super) const START: Timestamp = Timestamp::from_unix_ms(1_700_000_000_000);
 /// Lifetime of the keys of sessions, and of the administrator's key: longer than a simulation.
 const KEY_LIFE: Duration = Duration::from_secs(30 * 24 * 3600);
 /// Replica on which the map streams of all nodes are recorded. The running replica would close a
@@ -48,6 +48,7 @@ impl Replica {
             ..Default::default()
         });
         let (cluster, log) = Tailnet::builder().at(START).with(key).start().await;
+        cluster.finalize_upgrade().await.unwrap();
         cluster.ok(LocalControl::up(OTHER_REPLICA)).await;
         // As the leader's task for reserved names does.
         let names =

@@ -5,9 +5,19 @@ use std::sync::{LazyLock, OnceLock};
 use hydrascale_net::clock::block_on_paused;
 
 use super::dice::Dice;
+use super::knowledge::Exchange;
 use super::oracle::{Kind, Step};
 use super::replica::Replica;
 use super::world::{World, prefix_of};
+
+/// Starts of the lines that [`World::use_undo`] sends.
+const UNDO_REQUESTS: [&str; 5] = [
+    "POST /v1/undo",
+    r#"POST /v1/undo {"record""#,
+    "POST /v1/deleted/",
+    "POST /v1/deleted/node",
+    "GET",
+];
 
 /// Line of `routes.txt`.
 struct Template {
@@ -111,7 +121,27 @@ impl World {
             }
         };
         let secret = secret.clone();
-        Some(self.send(secret, &request, scopes).await)
+        let is_write = !request.starts_with("GET") && !request.contains("/oauth/");
+        let sent = if is_write && self.dice.chance(15) { as_dry_run(&request) } else { request };
+        Some(self.send(secret, &sent, scopes).await)
+    }
+
+    /// Sends an undo, a restore or a report. Among all routes, these would too rarely find an object.
+    pub(super) async fn use_undo(&mut self) -> Option<Step> {
+        let state = self.replica.state();
+        let keys = self.attacker.secrets(&["hskey-api-"]);
+        let secret = self
+            .dice
+            .pick(keys.filter(|key| state.api_key_by_prefix(prefix_of(key)).is_some()))?
+            .clone();
+        let start = self.dice.of(&UNDO_REQUESTS);
+        let templates =
+            Vec::from_iter(TEMPLATES.iter().filter(|template| template.request.starts_with(start)));
+        let template = self.dice.of(&templates);
+        let request = self.fill(template.request);
+        let is_dry_run = start != "GET" && self.dice.chance(20);
+        let sent = if is_dry_run { as_dry_run(&request) } else { request };
+        Some(self.send(secret, &sent, &template.scopes).await)
     }
 
     async fn send(&mut self, secret: String, request: &str, scopes: &'static [&str]) -> Step {
@@ -120,6 +150,7 @@ impl World {
         let name = secret.rsplit_once('-').map_or("", |(name, _)| name);
         let text = format!("{name}: {:.200}: {status}", request.replace(&secret, "SECRET"));
         let kind = match status {
+            _ if request.contains("/dry-run/") => Kind::Failed,
             ..300 => Kind::Request { secret, scopes, is_v2: request.contains(" /v2/") },
             403 => Kind::Refused,
             400..500 if status != 401 && !scopes.is_empty() && !request.starts_with("GET") => {
@@ -127,7 +158,8 @@ impl World {
             }
             _ => Kind::Failed,
         };
-        Step::new(kind, text)
+        let exchange = Exchange { request: request.to_owned(), scopes, status, response };
+        Step { kind, text, exchange: Some(exchange) }
     }
 
     /// Returns a request, mostly one for which the attacker has a scope. Each seed prefers some.
@@ -169,6 +201,10 @@ impl World {
         });
         segments.collect::<Vec<_>>().join("/")
     }
+}
+
+fn as_dry_run(request: &str) -> String {
+    request.replacen(" /v1/", " /v1/dry-run/", 1).replacen(" /v2/", " /v2/dry-run/", 1)
 }
 
 #[test]

@@ -115,6 +115,8 @@ pub(super) async fn attacker(replica: &Replica, dice: &Dice) -> (Attacker, Given
         }
         5 => {
             scopes.push(dice.of(&["users", "devices:core", "all:read"]));
+            // An undo needs to read the audit log.
+            scopes.extend(dice.some(70, ["logs:configuration:read"]));
             (Given::unlimited(&scopes), api_key(replica, &scopes).await)
         }
         6 if dice.chance(50) => {

@@ -89,10 +89,12 @@ impl World {
         rand::rng().reseed().unwrap();
         self.replica.pass(Duration::from_secs(3)).await;
         let before = self.replica.state();
-        let step = match self.dice.roll() % 100 {
+        let step = match self.dice.roll() % 130 {
             _ if number == STEPS => Box::pin(self.revoke_access()).await,
             0..15 if number < STEPS => Box::pin(self.administer()).await,
             15 if number < STEPS => Box::pin(self.ask_as_colleague()).await,
+            100..110 => Box::pin(self.delete_or_restore()).await,
+            110.. => Box::pin(self.use_undo()).await,
             roll if roll < 50 || !self.has_api_access() => Box::pin(self.use_device()).await,
             _ => Box::pin(self.use_api()).await,
         };
