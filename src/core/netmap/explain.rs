@@ -14,6 +14,7 @@ mod names;
 mod own;
 mod remedy;
 mod report;
+mod request;
 mod steps;
 mod way;
 
@@ -41,6 +42,8 @@ const NODE_EFFORT: usize = 64;
 const ROUTE_EFFORT: usize = 64;
 /// Number of bytes of a packet filter that are built in the time of one comparison.
 const FILTER_BYTES_PER_EFFORT: usize = 16;
+/// Effort of the search for a requestable group, in pairs: it compiles several copies of the state.
+const REQUEST_EFFORT_PAIRS: usize = 32;
 
 /// Maximum number of different answers in an explanation.
 const ANSWERS_MAX: usize = 8;
@@ -102,16 +105,20 @@ fn answer_pairs(
     // The first pair can be a node with itself.
     let tried = (EFFORT_MAX / effort.max(1)).clamp(2, PAIRS_MAX);
     let pairs = sources.iter().flat_map(|src| destinations.iter().map(move |dst| (src, dst)));
+    let suggests_requests = all == 1 || all <= tried / REQUEST_EFFORT_PAIRS;
     let mut unjudged = all.saturating_sub(tried);
     let answers = pairs
         .take(tried)
         .filter_map(|(src, dst)| {
             let finding = rulebook.find(src, dst, question.connection);
-            let way = Way::of(context, src, dst, question.connection, &finding)?;
+            let mut way = Way::of(context, src, dst, question.connection, &finding)?;
             // Without a rule, the choice of the router does not matter.
             if way.has_untried_senders && !finding.allowing.is_empty() {
                 unjudged += 1;
                 return None;
+            }
+            if suggests_requests {
+                way.requestable = way.missing_group(&finding);
             }
             Some(Answer::of(&way, finding, all == 1))
         })

@@ -1,12 +1,13 @@
 //! Groups for which users can ask: who may ask and approve, and what such a group must not do.
 
 use hydrascale_proto::state::v1::RequestableGroup;
-use hydrascale_state::User;
+use hydrascale_state::{State, User, is_listed};
 use hydrascale_syntax::PolicyError;
 use hydrascale_types::UserId;
 
 use super::document::Document;
 use super::selector::{Autogroup, Selector};
+use crate::engine::Engine;
 use crate::node_table::policy_users::PolicyUsers;
 use crate::selector::owner::Owner;
 
@@ -57,6 +58,17 @@ pub(super) fn stored_party(
 /// Returns the user whom a stored requester or approver names, if it names one.
 pub fn user_of_party(stored: &str) -> Option<UserId> {
     stored.strip_prefix(USER)?.parse().ok().map(UserId)
+}
+
+impl Engine {
+    /// Returns the names of the groups that a user may request.
+    pub fn requestable_by<'a>(&self, state: &'a State, user: &User) -> Vec<&'a str> {
+        let groups = state.requestable_groups().iter().filter(|group| {
+            let parties = matched_parties(self.document(), &self.table().users, group, user);
+            is_listed(&group.requesters, &parties)
+        });
+        groups.map(|group| group.name.as_str()).collect()
+    }
 }
 
 /// Returns the requesters and approvers of a group that match a user. Access on request does not count.

@@ -6,20 +6,17 @@ use hydrascale_api_types::NoBody;
 use hydrascale_api_types::member::OwnExplanation;
 use hydrascale_netmap::explain::{OwnAnswer, explain_own};
 use hydrascale_policy::explain::Question;
-use hydrascale_state::is_listed;
 
 use crate::blocking::run_blocking;
 use crate::call::Call;
 use crate::error::{ApiError, ApiResult};
 use crate::routes::Path;
-use crate::v1::nodes::permissions;
 
 pub(super) async fn explain(call: Call, _: Path<0>, _: NoBody) -> ApiResult<OwnExplanation> {
     let params = call.params()?;
     let param = |name| params.text(name).unwrap_or_default();
     let question = Question::parse(param("src"), param("dst"), params.text("proto"))?;
     let input = call.netmap_input().await?;
-    let policy = permissions(&call, &input.state).await?;
     let user = call.caller().person()?;
     let missing = || {
         let detail =
@@ -32,16 +29,9 @@ pub(super) async fn explain(call: Call, _: Path<0>, _: NoBody) -> ApiResult<OwnE
         .find(|node| node.given_name == question.src || node.id.to_string() == question.src)
         .map(Arc::clone)
         .ok_or_else(missing)?;
-    let groups: Vec<String> = input
-        .state
-        .requestable_groups()
-        .iter()
-        .filter(|group| is_listed(&group.requesters, &policy.matched_parties(group, user)))
-        .map(|group| group.name.clone())
-        .collect();
     let config = call.streams().config();
     let now = call.now();
-    let answer = move || explain_own(&input, &config, &source, &question, &groups, now);
+    let answer = move || explain_own(&input, &config, &source, &question, now);
     let OwnAnswer { allowed, text, group } = run_blocking(answer).await?;
     let request_url = group.as_ref().map(|group| request_url(call.server_url(), group));
     Ok(OwnExplanation { allowed, text, group, request_url })

@@ -2,15 +2,15 @@
 //! node's netmap gets the answer for one that does not exist, unless a request would open it.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use hydrascale_policy::explain::{Question, Rulebook};
-use hydrascale_state::{Change, Node};
+use hydrascale_state::Node;
 use hydrascale_types::Timestamp;
 
 use super::names;
 use super::remedy::Remedy;
 use super::report::Step;
+use super::request::opening_group;
 use super::steps::steps;
 use super::way::{Carrier, Way};
 use crate::node::NodeContext;
@@ -40,13 +40,12 @@ enum Reach {
     },
 }
 
-/// Answers a question for the owner of `source`, who may ask for the groups in `requestable`.
+/// Answers a question for the owner of `source`.
 pub fn explain_own(
     input: &NetmapInput,
     config: &NetmapConfig,
     source: &Node,
     question: &Question,
-    requestable: &[String],
     now: Timestamp,
 ) -> OwnAnswer {
     let context = NodeContext { config, input, now: input.state.effective_now(now) };
@@ -72,7 +71,10 @@ pub fn explain_own(
         Some(Reach::Closed) => "You do not have this access.",
         Some(Reach::NoLogin) => "You may not log in there with SSH.",
     };
-    match opening_group(context, source, question, requestable) {
+    let is_open = |copy: NodeContext<'_>| {
+        matches!(reach(copy, source, question), Some(Reach::Open { .. } | Reach::Blocked(_)))
+    };
+    match opening_group(context, source, is_open) {
         None => blocked(&format!("{reason} {}", advice(input, source))),
         group => {
             OwnAnswer { group, ..blocked("You do not have this access, but you can request it.") }
@@ -101,27 +103,6 @@ fn advice(input: &NetmapInput, source: &Node) -> &'static str {
         true => "Your device also fails a security requirement: see My nodes in the console.",
         false => "Ask an administrator if you need it.",
     }
-}
-
-/// Returns the first group that completes the access, by trying groups on copies of the state.
-fn opening_group(
-    context: NodeContext<'_>,
-    source: &Node,
-    question: &Question,
-    groups: &[String],
-) -> Option<String> {
-    let user = source.user_id?;
-    let opens = |count: usize| {
-        let granted = Vec::from_iter(groups.iter().take(count).map(String::as_str));
-        let state = Arc::new(context.input.state.assuming_groups(&[(user, granted)].into()));
-        let change = Change { users: [user].into(), ..Change::default() };
-        let (input, _) = context.input.follow(context.input.index, state, change);
-        let copy = NodeContext { input: &input, config: context.config, now: context.now };
-        matches!(reach(copy, source, question), Some(Reach::Open { .. } | Reach::Blocked(_)))
-    };
-    // More groups give more access, so a binary search needs few copies.
-    let counts = Vec::from_iter(1..=groups.len());
-    groups.get(counts.partition_point(|count| !opens(*count))).cloned()
 }
 
 /// Returns `None` if the destination does not exist, or the source may not know it.

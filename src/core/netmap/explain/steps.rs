@@ -178,7 +178,7 @@ impl Walk<'_> {
 
     fn rule(&mut self) {
         let Finding { rules, close, .. } = self.finding;
-        let group = self.finding.requestable.unwrap_or_default().to_owned();
+        let group = self.way.requestable.clone().unwrap_or_default();
         let (text, remedy) = match (rules.shown.first(), close.shown.first()) {
             (Some(rule), _) => (format!("{} allows it", rule.place()), None),
             _ if !self.way.reached.is_empty() => ("the packet filter allows it".to_owned(), None),
@@ -212,7 +212,8 @@ impl Walk<'_> {
         if let Some(rule) = self.finding.logins.shown.first() {
             text = format!("{text}; see {}", rule.place());
         }
-        self.add(Stage::Rule, receiver, text, Some(Remedy::AllowLogin));
+        let request = self.way.requestable.clone().map(|group| Remedy::RequestAccess { group });
+        self.add(Stage::Rule, receiver, text, request.or(Some(Remedy::AllowLogin)));
     }
 
     fn lock(&mut self, subject: Subject<'_>) {

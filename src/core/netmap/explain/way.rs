@@ -49,6 +49,8 @@ pub(super) struct Way<'a> {
     pub(super) reached: Vec<IpAddr>,
     /// True if Tailscale SSH answers the connection, and accepts no login from the source.
     pub(super) is_login_refused: bool,
+    /// A group that the user of the source could request to be allowed.
+    pub(super) requestable: Option<String>,
     /// True if the real sender may be a router beyond [`SENDERS_MAX`].
     pub(super) has_untried_senders: bool,
 }
@@ -72,6 +74,7 @@ impl<'a> Way<'a> {
             offers: Vec::new(),
             reached: Vec::new(),
             is_login_refused: false,
+            requestable: None,
             has_untried_senders: false,
         };
         if let Carrier::Router(address, offer) = &mut way.sender {

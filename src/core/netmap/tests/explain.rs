@@ -176,6 +176,32 @@ fn a_router_without_ip_forwarding_blocks_only_what_its_system_must_forward() {
 }
 
 #[test]
+fn a_request_is_suggested_only_if_its_group_opens_the_connection() {
+    let mut net = Case::plain().build();
+    net.report(NodeId(3), r#"{"sshHostKeys": ["key"]}"#);
+    net.set_policy(
+        r#"{"groups": {"group:db": [], "group:shell": [], "group:web": []},
+        "tagOwners": {"tag:a": []},
+        "postures": {"posture:managed": ["custom:managed == true"]},
+        "grants": [
+            {"src": ["alice@"], "dst": ["tag:a"], "ip": ["22"]},
+            {"src": ["group:db"], "dst": ["tag:a"], "ip": ["5432"]},
+            {"src": ["group:web"], "dst": ["tag:a"], "ip": ["443"]},
+            {"src": ["group:web"], "dst": ["tag:a"], "ip": ["80"], "srcPosture": ["posture:managed"]}],
+        "ssh": [{"action": "accept", "src": ["group:shell"], "dst": ["tag:a"], "users": ["root"]}]}"#,
+    );
+    for group in ["group:db", "group:shell", "group:web"] {
+        net.ok(op::requestable(group));
+    }
+    net.take_delta();
+    for (port, group) in [(5432, Some("db")), (22, Some("shell")), (443, Some("web")), (80, None)] {
+        let steps = lines(&answer(&net, "laptop", &format!("one:{port}")));
+        let suggested = steps.iter().find_map(|step| step.split("you can request group:").nth(1));
+        assert_eq!(suggested, group, "{steps:?}");
+    }
+}
+
+#[test]
 fn an_open_port_22_is_blocked_if_tailscale_ssh_accepts_no_login() {
     let mut net = allowing(&["*"]).build();
     assert!(answer(&net, "laptop", "one:22").allowed);

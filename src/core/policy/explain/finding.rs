@@ -1,6 +1,6 @@
 //! The rules of the file that concern a pair of ends.
 
-use hydrascale_state::{State, is_listed};
+use hydrascale_state::State;
 
 use super::endpoint::{Endpoint, EndpointResolver};
 use super::evaluator::{Outcome, RuleEvaluator, RuleMatch, has_family};
@@ -10,7 +10,6 @@ use super::report::{AllowingRule, RuleReport, Truncated};
 use super::rules::{self, ResolvedSshRule, Rule};
 use super::text;
 use crate::engine::Engine;
-use crate::requestable::matched_parties;
 use crate::selector::resolver::Resolver;
 
 /// The rules of a policy in the form in which the file has them.
@@ -36,8 +35,6 @@ pub struct Finding<'a> {
     pub logins: Truncated<RuleReport>,
     /// If no rule allows the connection, one that allows any in the other direction.
     pub reverse: Option<RuleReport>,
-    /// A group for which the user of the source can ask, if no rule allows the connection without it.
-    pub requestable: Option<&'a str>,
 }
 
 impl<'a> Rulebook<'a> {
@@ -97,24 +94,7 @@ impl<'a> Rulebook<'a> {
             posture: nearest.and_then(|(rule, outcome)| self.failed_posture(rule, *outcome, src)),
             logins: Truncated::of(self.logins(src, dst, connection), text::login_report),
             reverse: allows.is_empty().then(|| self.reverse(src, dst)).flatten(),
-            requestable: nearest.and_then(|_| self.requestable(&others, src)),
         }
-    }
-
-    /// Returns a requestable group among the sources of the rules that fail only by their source.
-    fn requestable(&self, rules: &[(&Rule<'a>, Outcome)], src: &Endpoint) -> Option<&'a str> {
-        let state = self.endpoints.state;
-        let user = state.user(state.node(src.node?)?.user_id?)?;
-        let document = self.engine.document();
-        let users = &self.engine.table().users;
-        let rules = rules.iter().filter(|(_, outcome)| outcome.result == RuleMatch::OtherSource);
-        let mut sources = rules.flat_map(|(rule, _)| &rule.src).map(|source| source.text);
-        sources.find(|name| {
-            let group = state.requestable_group(name);
-            group.is_some_and(|group| {
-                is_listed(&group.requesters, &matched_parties(document, users, group, user))
-            })
-        })
     }
 
     fn failed_posture(
