@@ -161,6 +161,9 @@ fn obstacle_text(step: &Step, receiver: Carrier<'_>, source: &Node) -> String {
         Some(Remedy::SelectExitNode) => return "Select an exit node on your device.".to_owned(),
         Some(Remedy::ConnectNode) => "is offline.",
         Some(Remedy::LowerShields) => "does not accept incoming connections.",
+        Some(Remedy::EnableForwarding) => {
+            "reports a problem. Try anyway, and ask an administrator if it fails."
+        }
         Some(Remedy::RenewKey) => "must log in again.",
         Some(_) | None => "is not set up for this connection. Ask an administrator.",
     };

@@ -176,6 +176,25 @@ fn a_router_without_ip_forwarding_blocks_only_what_its_system_must_forward() {
 }
 
 #[test]
+fn the_forwarding_warning_of_an_exit_node_is_not_presented_as_certain() {
+    for (advertised, dst, is_certain) in
+        [(&[SUBNET][..], ADDRESSES[0], true), (EXIT, "8.8.8.8", false)]
+    {
+        let mut case = allowing(&["*"]);
+        offer(&mut case, 2, advertised);
+        case.devices[0].exit_node = (advertised == EXIT).then_some(2);
+        let mut net = case.build();
+        net.update(
+            NodeId(3),
+            pb::UpdateNode { ip_forwarding_off: Some(true), ..Default::default() },
+        );
+        net.take_delta();
+        let blocked = answer(&net, "laptop", dst);
+        assert_eq!(obstacle(&blocked).contains("off only for IPv6"), !is_certain, "{dst}");
+    }
+}
+
+#[test]
 fn a_request_is_suggested_only_if_its_group_opens_the_connection() {
     let mut net = Case::plain().build();
     net.report(NodeId(3), r#"{"sshHostKeys": ["key"]}"#);

@@ -33,9 +33,11 @@ impl Walk<'_> {
             }
         };
         self.add(Stage::Route, router, text, remedy);
-        if router.node.is_some_and(|node| self.way.context.drops_forwarded(node, address)) {
-            let name = router.name;
-            let text = format!("{name} reports that IP forwarding is off, for IPv4 or for IPv6");
+        if let Some(node) = router.node
+            && self.way.context.drops_forwarded(node, address)
+        {
+            let doubt = forwarding_doubt(node, address);
+            let text = format!("{} reports that IP forwarding is off{doubt}", router.name);
             self.add(Stage::Route, router, text, Some(Remedy::EnableForwarding));
         }
     }
@@ -150,4 +152,16 @@ fn via6(route: IpNet, address: IpAddr) -> Option<Ipv6Addr> {
     let site = net.addr().to_bits() & !u128::from(Ipv4Addr::BROADCAST.to_bits());
     let mapped = Ipv6Addr::from_bits(site | u128::from(address.to_bits()));
     (VIA_RANGE.contains(&route) && net.contains(&mapped)).then_some(mapped)
+}
+
+/// Qualifies a router's warning about IP forwarding, which is one flag for both address families.
+fn forwarding_doubt(router: &Node, address: IpAddr) -> &'static str {
+    let mut routes = router.hostinfo.routable_ips.iter();
+    if routes.all(|route| route.addr().is_ipv4() == address.is_ipv4()) {
+        ""
+    } else if address.is_ipv4() {
+        "; if it is off only for IPv6, this IPv4 connection is not affected"
+    } else {
+        "; if it is off only for IPv4, this IPv6 connection is not affected"
+    }
 }
