@@ -75,6 +75,12 @@ impl Engine {
         Self { parse_errors, ..Self::new(document, state) }
     }
 
+    /// Returns the nodes that run Tailscale SSH.
+    pub(crate) fn ssh_servers(&self, state: &State) -> NodeSet {
+        let servers = state.nodes().filter(|node| !node.hostinfo.ssh_host_keys.is_empty());
+        NodeSet::of(servers.filter_map(|node| self.table.index(node.id)))
+    }
+
     /// Returns an engine whose rules also apply to the nodes of its state that are not authorized.
     /// It serves explanations, and must not compute netmaps.
     pub fn with_unauthorized(&self, state: &State) -> Cow<'_, Self> {

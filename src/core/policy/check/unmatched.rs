@@ -17,9 +17,7 @@ use crate::engine::Engine;
 use crate::explain::Connection;
 use crate::funnel::FUNNEL_INGRESS;
 use crate::sets::node_set::NodeSet;
-use crate::sets::ports::TCP;
 
-const SSH: Connection = Connection { port: Some(22), protocol: Some(TCP) };
 /// Maximum number of pairs of an SSH rule and a rule for port 22 that are compared: well under a
 /// second. For further SSH rules, the port counts as open.
 const SSH_PAIRS_MAX: u64 = 1_000_000;
@@ -57,15 +55,10 @@ impl Gap {
 pub fn unmatched_rules(document: &Arc<Document>, state: Option<&State>) -> Vec<UnmatchedRule> {
     let empty = State::default();
     let engine = Engine::new(Arc::clone(document), state.unwrap_or(&empty));
-    let ssh_servers = state
-        .into_iter()
-        .flat_map(|state| state.nodes())
-        .filter(|node| !node.hostinfo.ssh_host_keys.is_empty())
-        .filter_map(|node| engine.table().index(node.id));
     let mut checker = Checker {
         document,
         ends: Ends::new(&engine, state),
-        ssh_servers: NodeSet::of(ssh_servers),
+        ssh_servers: engine.ssh_servers(state.unwrap_or(&empty)),
         ssh_links: Vec::new(),
         ssh_pairs: Meter::new("ssh_pairs", SSH_PAIRS_MAX),
         found: Vec::new(),
@@ -139,7 +132,8 @@ impl Checker<'_> {
         self.ends.check_families(&acl.src, destinations.clone())?;
         let src = self.ends.sources(&acl.src, &acl.src_posture);
         let (src, _) = both(src, self.ends.of(destinations, "destination"))?;
-        let with_ssh = acl.dst.iter().filter(|(_, ports)| SSH.is_within(acl.protocol, ports));
+        let with_ssh =
+            acl.dst.iter().filter(|(_, ports)| Connection::SSH.is_within(acl.protocol, ports));
         if let Ok(dst) = self.ends.of(with_ssh.map(|(located, _)| located), "destination") {
             self.ssh_links.push((src.nodes, dst.nodes));
         }
@@ -153,7 +147,7 @@ impl Checker<'_> {
             return both(src, self.ends.behind(&grant.dst, &grant.via)).map(drop);
         }
         let (src, dst) = both(src, self.ends.of(&grant.dst, "destination"))?;
-        if grant.ip.iter().any(|entry| SSH.is_within(entry.protocol, &entry.ports)) {
+        if grant.ip.iter().any(|entry| Connection::SSH.is_within(entry.protocol, &entry.ports)) {
             self.ssh_links.push((src.nodes, dst.nodes));
         }
         Ok(())

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use hydrascale_proto::state::v1::{AccessRequest, AccessState};
 use hydrascale_state::{State, User};
 use hydrascale_types::{Meter, NodeId, UserId};
 use ipnet::IpNet;
@@ -176,10 +175,5 @@ impl Engine {
 }
 
 fn member(id: UserId, group: Option<&str>) -> User {
-    let access = group.map(|name| AccessRequest {
-        group: name.to_owned(),
-        state: AccessState::Active.into(),
-        ..AccessRequest::default()
-    });
-    User { id, access: access.into_iter().collect(), ..User::default() }
+    User { id, ..User::default() }.assuming_groups(group.as_slice())
 }

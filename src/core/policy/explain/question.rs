@@ -29,6 +29,9 @@ pub struct Connection {
 }
 
 impl Connection {
+    /// The port that Tailscale SSH takes over.
+    pub(crate) const SSH: Self = Self { port: Some(22), protocol: Some(TCP) };
+
     /// Returns true for a ping: clients accept it from every source that may connect to any port of
     /// the address.
     pub fn is_icmp(self) -> bool {

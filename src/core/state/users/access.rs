@@ -35,6 +35,17 @@ pub(crate) fn close(request: &mut AccessRequest, state: AccessState, at: Timesta
 }
 
 impl User {
+    /// Returns this user as if these groups had been granted. The result is only for readers.
+    #[must_use]
+    pub fn assuming_groups(mut self, groups: &[&str]) -> Self {
+        self.access.extend(groups.iter().map(|group| AccessRequest {
+            group: (*group).to_owned(),
+            state: AccessState::Active.into(),
+            ..AccessRequest::default()
+        }));
+        self
+    }
+
     /// Returns the groups of the policy in which the user is for a limited time.
     pub fn temporary_groups(&self) -> impl Iterator<Item = &str> {
         let active = self.access.iter().filter(|request| request.state() == AccessState::Active);
@@ -123,13 +134,9 @@ impl State {
     pub fn assuming_groups(&self, grants: &BTreeMap<UserId, Vec<&str>>) -> Self {
         let mut state = self.clone();
         for (id, groups) in grants {
-            let Some(mut user) = self.user(*id).map(|user| User::clone(user)) else { continue };
-            user.access.extend(groups.iter().map(|group| AccessRequest {
-                group: (*group).to_owned(),
-                state: AccessState::Active.into(),
-                ..AccessRequest::default()
-            }));
-            User::store(&mut state, *id, Some(user));
+            if let Some(user) = self.user(*id) {
+                User::store(&mut state, *id, Some(User::clone(user).assuming_groups(groups)));
+            }
         }
         state
     }

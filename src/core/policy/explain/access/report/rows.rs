@@ -24,12 +24,9 @@ use crate::selector::Selector;
 use crate::selector::owner::Owner;
 use crate::sets::address_set::AddressSet;
 use crate::sets::node_set::NodeSet;
-use crate::sets::ports::TCP;
 
 /// Maximum memory of the rows, enough for more than 100,000.
 const BYTES_MAX: u64 = 128 << 20;
-
-const SSH: Connection = Connection { port: Some(22), protocol: Some(TCP) };
 
 /// A permit, with the sources and the hosts that a query selects.
 pub(super) struct SelectedPermit<'a> {
@@ -63,7 +60,6 @@ impl<'a> Rows<'a> {
         wanted: &'a NodeSet,
         steps: &'a Meter,
     ) -> Self {
-        let servers = state.nodes().filter(|node| !node.hostinfo.ssh_host_keys.is_empty());
         Self {
             engine,
             state,
@@ -73,7 +69,7 @@ impl<'a> Rows<'a> {
             bytes: Meter::new("report_bytes", BYTES_MAX),
             spellings: Spellings::of(engine.document()),
             ssh_ports: BTreeMap::new(),
-            ssh_servers: NodeSet::of(servers.filter_map(|node| engine.table.index(node.id))),
+            ssh_servers: engine.ssh_servers(state),
             list: Vec::new(),
         }
     }
@@ -96,7 +92,8 @@ impl<'a> Rows<'a> {
         self.bytes.charge(row_bytes(&common), REPORT)?;
         let is_shared = permit.destination.owners() == Owners::Any;
         let shared_names = is_shared.then(|| self.host_names(&selected.hosts));
-        let opens_ssh = permit.ports.iter().any(|open| SSH.is_within(open.protocol, &open.ports));
+        let opens_ssh =
+            permit.ports.iter().any(|open| Connection::SSH.is_within(open.protocol, &open.ports));
         for (holder, membership) in holders {
             let Some((devices, hosts)) = self.ends(selected, holder, membership) else { continue };
             let mut row = ReportRow { devices, ..common.clone() };
