@@ -226,6 +226,25 @@ fn a_session_does_not_outlast_the_rules_that_admitted_it() {
 }
 
 #[test]
+fn a_tailnet_has_its_own_record_of_new_sign_in_rules() {
+    for (level, expected) in [(1, vec![]), (hydrascale_machine::LEVEL_0_2, vec!["one.test"])] {
+        let mut cluster = Cluster { level, ..Cluster::new() };
+        let provider = v1::TailnetProvider {
+            name: "corp".to_owned(),
+            allowed_domains: vec!["one.test".to_owned()],
+            ..Default::default()
+        };
+        for put_provider in [Some(provider.clone()), Some(provider), None] {
+            cluster.update(v1::UpdateTailnet { put_provider, ..Default::default() });
+        }
+        let log = cluster.tailnets.get(ACME).unwrap().audit_log();
+        let changes = log.after(0).flat_map(|record| &record.changes);
+        let domains = changes.filter(|change| change.field == "allowed domains of corp");
+        assert_eq!(Vec::from_iter(domains.map(|change| change.after.as_str())), expected);
+    }
+}
+
+#[test]
 fn a_caller_without_a_credential_cannot_find_a_tailnet_by_its_id() {
     let all = Cluster::new().tailnets;
     for (text, is_found) in [("acme", true), ("2", false), ("+2", false), ("02", false)] {

@@ -330,6 +330,13 @@ fn tailnet_entry(entry: &TailnetEntry) -> Fields {
     for value in &entry.quotas {
         all.insert(format!("quota {}", quota_name(value.quota())), value.max.to_string());
     }
+    all.extend(sign_in_rules(entry));
+    all
+}
+
+/// Returns who can sign in to an additional tailnet, and with which role.
+pub(super) fn sign_in_rules(entry: &TailnetEntry) -> Fields {
+    let mut all = Fields::new();
     for provider in &entry.providers {
         let mut add =
             |field: &str, value| all.insert(format!("{field} of {}", provider.name), value);

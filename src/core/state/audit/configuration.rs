@@ -1,10 +1,12 @@
-//! Records of changed configuration files. Each replica enforces its own file, so each has a record.
+//! Records of settings that change outside a tailnet: in a replica's configuration file, or in the
+//! sign-in rules that an operator gives to an additional tailnet.
 
-use hydrascale_proto::state::v1::{AuditEntry, AuditRow, Refusal};
+use hydrascale_machine::LEVEL_0_2;
+use hydrascale_proto::state::v1::{AuditChange, AuditEntry, AuditRow, Refusal};
 
-use super::changes::{CHANGES_MAX, Fields, compare};
-use crate::Replica;
+use super::changes::{CHANGES_MAX, Fields, compare, sign_in_rules};
 use crate::apply::txn::Txn;
+use crate::{Replica, State};
 
 impl Txn<'_> {
     /// Records how the settings of a replica differ from those that it announced before. A new replica
@@ -25,7 +27,33 @@ impl Txn<'_> {
             count: 1,
             ..AuditEntry::default()
         };
-        let changes = compare("configuration", &old, &new);
+        self.audit_fields(entry, compare("configuration", &old, &new))
+    }
+
+    /// Records in an additional tailnet how its sign-in rules differ from those in `before`.
+    pub(crate) fn audit_sign_in_rules(&mut self, before: &State) -> Result<(), Refusal> {
+        let Some((old, new)) = before.entry().zip(self.state.entry()) else {
+            return Ok(());
+        };
+        if self.ctx.level < LEVEL_0_2 || old.providers == new.providers {
+            return Ok(());
+        }
+        let entry = AuditEntry {
+            actor: "operator".to_owned(),
+            action: "tailnet.set_provider".to_owned(),
+            target: format!("tailnet {}", new.name),
+            count: 1,
+            ..AuditEntry::default()
+        };
+        let changes = compare(&entry.target, &sign_in_rules(old), &sign_in_rules(new));
+        self.audit_fields(entry, changes)
+    }
+
+    fn audit_fields(
+        &mut self,
+        entry: AuditEntry,
+        changes: Vec<AuditChange>,
+    ) -> Result<(), Refusal> {
         let record = AuditRow {
             objects: changes.iter().map(|change| change.field.clone()).collect(),
             has_more_changes: changes.len() > CHANGES_MAX,

@@ -61,6 +61,7 @@ impl Txn<'_> {
             // The new rules decide who can sign in again, and with which role.
             self.delete_api_keys(|key| key.is_session && key.user_id.is_some());
         }
+        self.audit_sign_in_rules(before)?;
         if let Some(time) = set_time {
             self.reset_time(&ResetTime { time_ms: time.unix_ms() })?;
         }
