@@ -14,9 +14,14 @@ use crate::tables::difference::changed_keys;
 use crate::users::scim::policy_names;
 use crate::{Node, State};
 
+/// Maximum size of the names of groups, tags and DNS records in one record. A single row can hold
+/// many, and a few large records must not push all others out of the log.
+const NAMES_BYTES_MAX: usize = 32 << 10;
+
 /// Returns the sorted names of the objects that differ, and of the owners of such nodes and keys.
 pub(super) fn changed_objects(before: &State, after: &State) -> Vec<String> {
-    let mut found = Comparison { states: [before, after], names: BTreeSet::new() };
+    let mut found =
+        Comparison { states: [before, after], ids: BTreeSet::new(), names: BTreeSet::new() };
     let signed = changed_keys(&before.lock.nodes, &after.lock.nodes);
     for id in changed_keys(&before.nodes, &after.nodes).chain(signed) {
         found.node(id);
@@ -38,7 +43,19 @@ pub(super) fn changed_objects(before: &State, after: &State) -> Vec<String> {
         "tailnet",
         changed_keys(&before.additional_tailnets.rows, &after.additional_tailnets.rows),
     );
-    found.names.into_iter().collect()
+    found.ids.extend(shortest_names(found.names));
+    found.ids.into_iter().collect()
+}
+
+/// Returns as many names as fit into [`NAMES_BYTES_MAX`].
+fn shortest_names(names: BTreeSet<String>) -> impl Iterator<Item = String> {
+    let mut sorted = Vec::from_iter(names);
+    sorted.sort_by_key(String::len);
+    let mut bytes = 0;
+    sorted.into_iter().take_while(move |name| {
+        bytes += name.len();
+        bytes <= NAMES_BYTES_MAX
+    })
 }
 
 impl Node {
@@ -51,6 +68,8 @@ impl Node {
 struct Comparison<'a> {
     /// States before and after the command.
     states: [&'a State; 2],
+    /// Objects with a row of their own, such as `node 7`.
+    ids: BTreeSet<String>,
     names: BTreeSet<String>,
 }
 
@@ -155,7 +174,7 @@ impl Comparison<'_> {
     }
 
     fn add(&mut self, kind: &str, ids: impl IntoIterator<Item: Display>) {
-        self.names.extend(ids.into_iter().map(|id| format!("{kind} {id}")));
+        self.ids.extend(ids.into_iter().map(|id| format!("{kind} {id}")));
     }
 
     fn add_if(&mut self, name: &str, is_changed: bool) {

@@ -72,6 +72,20 @@ fn an_ephemeral_node_does_not_vanish_without_a_record() {
     assert_eq!(history(&net, "ann"), ["node.login", "node.delete"]);
 }
 
+#[test]
+fn many_long_names_do_not_make_a_huge_record() {
+    let mut net = Tailnet::new();
+    let record = |number| v1::ExtraRecord {
+        name: format!("{0}.{0}.{0}.n{number}.test", "a".repeat(60)),
+        kind: "A".to_owned(),
+        value: "192.0.2.1".to_owned(),
+    };
+    let records = (0..400).map(record).collect();
+    net.ok(audited("dns.load", v1::SetExtraRecords { records, replaces: 0 }));
+    assert_eq!(history(&net, "dns"), ["dns.load"]);
+    assert!(net.state.audit.after(0).all(|row| row.objects.concat().len() < 40_000));
+}
+
 fn audited(action: &str, op: impl Into<Op>) -> Op {
     Op::Audited(Box::new(v1::Audited {
         command: Some(Box::new(v1::Command { op: Some(op.into()) })),
