@@ -12,7 +12,9 @@ use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_net::clock::Clock;
 use hydrascale_netmap::NetmapConfig;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{CreateApiKey, Done, PreAuthKeyProof, RegisterNode, StartLogin};
+use hydrascale_proto::state::v1::{
+    CreateApiKey, Done, PreAuthKeyProof, RedeemCliLogin, RegisterNode, StartCliLogin, StartLogin,
+};
 use hydrascale_state::secret::{SecretKind, SecretText};
 use hydrascale_state::testing::{PEPPER, login, registration_with};
 use hydrascale_types::{ReplicaId, Timestamp};
@@ -202,4 +204,16 @@ impl TestTailnet {
         .await;
         secret.expose().to_string()
     }
+}
+
+/// Signs a user in, and returns the key of the session.
+pub async fn session(tailnet: &TestTailnet, user: u8) -> String {
+    let secret = SecretText::from_random(SecretKind::ApiKey, [user; 6], &[user; 32]);
+    let id = secret.prefix().to_owned();
+    let start = StartCliLogin { id: id.clone(), user_id: Some(user.into()), ..Default::default() };
+    tailnet.propose(start).await;
+    let secret_hash = secret.hash(&PEPPER).to_vec().into();
+    let redeem = RedeemCliLogin { prefix: id.clone(), id, secret_hash, lifetime_ms: 86_400_000 };
+    tailnet.propose(redeem).await;
+    secret.expose().to_string()
 }

@@ -22,8 +22,7 @@ use tower::ServiceExt;
 use super::requests::Example;
 use super::table::{Key, LINK, SIGN_IN};
 use crate::credential::new_secret;
-use crate::testing::TestTailnet;
-use crate::v1::member::tests::session;
+use crate::testing::{TestTailnet, session};
 use crate::{Access, ApiState};
 
 const CONFIG: &str = "server_url: https://hs.example\nprefixes: {v4: 100.64.0.0/10}\n\

@@ -1,9 +1,7 @@
-use hydrascale_proto::state::v1::{OverrideSettings, RedeemCliLogin, StartCliLogin};
-use hydrascale_state::secret::{SecretKind, SecretText};
-use hydrascale_state::testing::PEPPER;
+use hydrascale_proto::state::v1::OverrideSettings;
 use serde_json::{Value, json};
 
-use crate::testing::TestTailnet;
+use crate::testing::{TestTailnet, session};
 use crate::tests::permissions::{call, status};
 
 const POLICY: &str = r#"{"groups": {"group:prod": [], "group:leads": ["bob@"]},
@@ -26,17 +24,6 @@ pub(crate) async fn start() -> (TestTailnet, [String; 3]) {
     let sessions =
         [session(&tailnet, 1).await, session(&tailnet, 2).await, session(&tailnet, 3).await];
     (tailnet, sessions)
-}
-
-pub(crate) async fn session(tailnet: &TestTailnet, user: u8) -> String {
-    let secret = SecretText::from_random(SecretKind::ApiKey, [user; 6], &[user; 32]);
-    let id = secret.prefix().to_owned();
-    let start = StartCliLogin { id: id.clone(), user_id: Some(user.into()), ..Default::default() };
-    tailnet.propose(start).await;
-    let secret_hash = secret.hash(&PEPPER).to_vec().into();
-    let redeem = RedeemCliLogin { prefix: id.clone(), id, secret_hash, lifetime_ms: 86_400_000 };
-    tailnet.propose(redeem).await;
-    secret.expose().to_string()
 }
 
 pub(crate) async fn get(tailnet: &TestTailnet, key: &str, path: &str) -> Value {

@@ -5,10 +5,9 @@ use std::time::Duration;
 use hydrascale_config::PolicyMode;
 use serde_json::{Value, json};
 
-use crate::testing::TestTailnet;
+use crate::testing::{TestTailnet, session};
 use crate::tests::permissions::{call, person, start, status};
 use crate::tests::scopes::local_key;
-use crate::v1::member::tests::session;
 
 /// Its test needs Ann's node.
 const POLICY: &str = r#"{"tagOwners": {"tag:ci": []},
