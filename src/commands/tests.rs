@@ -5,6 +5,7 @@
 //! of the error stream. `UPDATE_GOLDENS=1 cargo test -p hydrascale-commands` rewrites the file; review the
 //! difference.
 
+mod access;
 mod backup;
 mod daily_jobs;
 mod dry_run;
