@@ -18,6 +18,7 @@ use hydrascale_types::parse_go_bool;
 use serde::de::{DeserializeOwned, IntoDeserializer as _};
 use tokio::time::timeout;
 
+use super::dry_run;
 use super::error::{ApiError, ApiResult, ErrorKind};
 
 /// Time limit for receiving a body. It is below the timeout of the request, whose error leaves open
@@ -52,14 +53,17 @@ impl<In> RawBody<In> {
     where
         In: DeserializeOwned + 'static,
     {
-        // Some clients send a body to endpoints that have none, so it is not read.
-        if TypeId::of::<In>() == TypeId::of::<NoBody>() {
+        let route = self.route;
+        let is_unused = TypeId::of::<In>() == TypeId::of::<NoBody>();
+        let is_skipped = is_unused && !route.permission.has_effect();
+        let bytes = if is_skipped { Bytes::new() } else { self.bytes().await? };
+        dry_run::check_body(route, &bytes)?;
+        // Some clients send a body to endpoints that have none, so it is not decoded.
+        if is_unused {
             return In::deserialize(().into_deserializer())
                 .map_err(|error| invalid_body(&error, "."));
         }
-        let is_required = self.route.requires_body;
-        let bytes = self.bytes().await?;
-        if is_required && bytes.trim_ascii().is_empty() {
+        if route.requires_body && bytes.trim_ascii().is_empty() {
             let detail = "the body is empty; send {} to delete all values";
             return Err(ApiError::bad_request(detail).at("body"));
         }

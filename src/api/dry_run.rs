@@ -7,6 +7,7 @@
 //! ```
 
 mod changes;
+mod mistakes;
 mod outcome;
 
 use axum::Json;
@@ -17,19 +18,15 @@ use axum::http::{Extensions, HeaderValue};
 use axum::response::{IntoResponse, Response};
 use hydrascale_api_types::Route;
 use hydrascale_api_types::dry_run::{DRY_RUN, DryRun, IF_EFFECTS};
-use hydrascale_api_types::parameter::Place;
 use hydrascale_state::Part;
-use hydrascale_types::parse_go_bool;
 
+pub(super) use self::mistakes::{check_body, check_request};
 pub(super) use self::outcome::Outcome;
 use super::blocking::run_blocking;
-use super::body::{query_pairs, read_bytes};
+use super::body::read_bytes;
 use super::call::Call;
 use super::error::{ApiError, ApiResult, ErrorKind};
 use super::routes::Handler;
-
-/// Names of the parameters with which other APIs offer dry runs, without case and separators.
-const FOREIGN_PARAMETERS: [&str; 5] = ["dry", "dryrun", "preview", "validateonly", "whatif"];
 
 /// Returns true if the request has matched the path of a dry run.
 pub(super) fn is_requested(route: &Route, request: &Extensions) -> bool {
@@ -41,42 +38,6 @@ pub(super) fn is_requested(route: &Route, request: &Extensions) -> bool {
 /// Returns true for a dry run, and for a write with a fingerprint.
 pub(super) fn computes_effects(route: &Route, request: &Parts) -> bool {
     is_requested(route, &request.extensions) || request.headers.contains_key(IF_EFFECTS)
-}
-
-/// Refuses a dry run that the route lacks, and a write that its sender may mistake for a dry run.
-pub(super) fn check_request(route: &Route, request: &Parts) -> ApiResult<()> {
-    if computes_effects(route, request) && !route.supports_dry_run() {
-        return Err(ApiError::bad_request(usage(route)));
-    }
-    let is_executed = route.permission.has_effect() && !is_requested(route, &request.extensions);
-    if !is_executed || request.uri.query().is_none() {
-        return Ok(());
-    }
-    for (name, value) in query_pairs(&request.uri)? {
-        let plain = name.replace(['-', '_'], "").to_ascii_lowercase();
-        if FOREIGN_PARAMETERS.contains(&plain.as_str())
-            && parse_go_bool(&value) != Some(false)
-            && !route.parameter_names(Place::Query).any(|declared| declared == name)
-        {
-            let detail = format!("unknown parameter {name:.32}: {}", usage(route));
-            return Err(ApiError::bad_request(detail).at("query"));
-        }
-    }
-    Ok(())
-}
-
-/// Explains how to get a dry run of a route.
-fn usage(route: &Route) -> String {
-    let Route { method, prefix, path, action, .. } = route;
-    if route.supports_dry_run() {
-        format!("for a dry run, send the request to {} {prefix}{DRY_RUN}{path}", method.as_str())
-    } else if route.parameter_names(Place::Query).any(|name| name == "dryRun") {
-        format!("for a dry run of {action}, send the request to {prefix}{path}?dryRun=true")
-    } else {
-        format!(
-            "{action} has no dry run, because it is not a change of a tailnet; nothing was executed"
-        )
-    }
 }
 
 /// Responds to a dry run.

@@ -133,6 +133,26 @@ async fn a_dry_run_parameter_is_refused_instead_of_ignored() {
     assert_eq!(tailnet.call("DELETE", "/node/1?dryRun=false", None).await.0, 200);
 }
 
+#[tokio::test]
+async fn a_dry_run_field_or_header_is_refused_instead_of_ignored() {
+    let tailnet = office().await;
+    for (method, path, body) in [
+        ("DELETE", "/node/1", json!({"dryRun": ["All"]})),
+        ("PUT", "/policy", json!({"policy": "{}", "dry_run": true})),
+        ("POST", "/api/v2/device/1/tags", json!({"tags": ["tag:db"], "preview": "true"})),
+    ] {
+        let (status, error) = tailnet.call(method, path, Some(body)).await;
+        assert!(status == 400 && error.to_string().contains("/dry-run/"), "{path}: {error}");
+    }
+    for name in ["Dry-Run", "X-Dry-Run"] {
+        let headers = [(name, "true")];
+        let (response, _) =
+            tailnet.send(Access::LocalTrust, "DELETE", "/node/1", &headers, None).await;
+        assert_eq!(response.status(), 400, "{name}");
+    }
+    tailnet.ok("DELETE", "/node/1", json!({"dryRun": false, "preview": null})).await;
+}
+
 /// Returns a tailnet with a laptop that advertises a part of the router's subnet, and a database.
 async fn office() -> TestTailnet {
     let mut tailnet = TestTailnet::new().await;
