@@ -9,6 +9,7 @@ use crate::parameter::Kind::{Id, Text};
 use crate::parameter::path;
 use crate::{Empty, Endpoint, IdText, NoBody};
 use hydrascale_state::rights::Area::{Audit, AuthKeys, OauthKeys, Users};
+use hydrascale_state::rights::Rights;
 
 const ENTITY: &str =
     "Kind and id: node:5, auth-key:7, api-key:3, client:ID, webhook:1 or join-token:ID.";
@@ -21,7 +22,7 @@ pub const GET_LINEAGE: Endpoint<NoBody, LineageResponse, 1> =
 
 pub const REVOKE_STOLEN: Endpoint<RevokeRequest, RevokeResponse, 1> =
     Endpoint::v1(Post, "/credential/{entity}/revoke", Write(AuthKeys), "credential.revoke_stolen")
-        .with_dry_run_response()
+        .with_dry_run_response_for(Rights::read(Audit))
         .sentence("revoked", "revoke % as stolen")
         .openapi("revokeStolenCredential", "Revoke a credential and all that descends from it")
         .parameters(&[path("entity", Text, ENTITY)]);
@@ -49,7 +50,7 @@ pub const LIST_LEFTOVERS: Endpoint<NoBody, LeftoversResponse, 1> =
 
 pub const OFFBOARD_USER: Endpoint<OffboardRequest, OffboardResponse, 1> =
     Endpoint::v1(Post, "/user/{id}/offboard", Write(Users), "user.offboard")
-        .with_dry_run_response()
+        .with_dry_run_response_for(Rights::read(Audit))
         .sentence("completed", "complete the off-boarding of %")
         .openapi(
             "offboardUser",

@@ -8,6 +8,7 @@ use std::fmt::Display;
 use std::marker::PhantomData;
 
 use hydrascale_state::rights::Area::{Cluster, Secrets, Settings};
+use hydrascale_state::rights::Rights;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa::openapi::{RefOr, Schema};
@@ -66,9 +67,9 @@ pub struct Route {
     /// True if it needs the rights of an operator, but concerns one tailnet. An additional tailnet
     /// has no other route that needs these rights.
     pub is_in_every_tailnet: bool,
-    /// True if a dry run includes the response. It must have no secret, no random value and not the
-    /// current time, because the fingerprint covers it.
-    pub has_dry_run_response: bool,
+    /// Additional rights with which a dry run includes the response; `None` if it never does. The response
+    /// must have no secret, no random value and not the current time, because the fingerprint covers it.
+    pub dry_run_response: Option<Rights>,
     pub is_deprecated: bool,
 }
 
@@ -170,7 +171,7 @@ impl<Request, Response, const PLACEHOLDERS: usize> Endpoint<Request, Response, P
             is_expensive: false,
             works_without_leader: false,
             is_in_every_tailnet: false,
-            has_dry_run_response: false,
+            dry_run_response: None,
             is_deprecated: false,
         };
         let bodies = PhantomData;
@@ -257,8 +258,12 @@ impl<Request, Response, const PLACEHOLDERS: usize> Endpoint<Request, Response, P
         self
     }
 
-    pub(crate) const fn with_dry_run_response(mut self) -> Self {
-        self.route.has_dry_run_response = true;
+    pub(crate) const fn with_dry_run_response(self) -> Self {
+        self.with_dry_run_response_for(Rights::NONE)
+    }
+
+    pub(crate) const fn with_dry_run_response_for(mut self, rights: Rights) -> Self {
+        self.route.dry_run_response = Some(rights);
         self
     }
 

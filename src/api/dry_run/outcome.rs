@@ -75,6 +75,9 @@ impl Outcome {
             let text = "The change causes more follow-up work than a dry run can show.".to_owned();
             effects.risks.push(Risk { code: "incomplete".to_owned(), text });
         }
+        let needed = call.route().dry_run_response;
+        let is_hidden = needed.is_some_and(|rights| !call.caller().rights().covers(rights));
+        effects.filtered |= is_hidden;
         let mut notes = Vec::new();
         if !effects.filtered {
             let warnings = body["warnings"].as_array().into_iter().flatten();
@@ -82,7 +85,7 @@ impl Outcome {
             notes.extend(self.kept_approvals.clone());
         }
         let (changes, more_changes) = changes::readable(call, &self.records);
-        let response = call.route().has_dry_run_response.then_some(body);
+        let response = (needed.is_some() && !is_hidden).then_some(body);
         // The changed fields are left out, because they have times and random IDs.
         let covered = json!([effects.fingerprint, response]).to_string();
         let fingerprint = blake3::hash(covered.as_bytes()).to_string();

@@ -153,6 +153,21 @@ async fn a_dry_run_field_or_header_is_refused_instead_of_ignored() {
     tailnet.ok("DELETE", "/node/1", json!({"dryRun": false, "preview": null})).await;
 }
 
+#[tokio::test]
+async fn only_a_reader_of_the_audit_log_sees_what_an_offboarding_would_revoke() {
+    let tailnet = office().await;
+    tailnet.propose(op::create_user("dave")).await;
+    for (scopes, is_shown) in
+        [(json!(["users", "devices:core", "auth_keys"]), false), (json!(["all"]), true)]
+    {
+        let key = local_key(&tailnet, scopes).await;
+        let request = json!({"revoke": ["all"]});
+        let (status, body) = call(&tailnet, &key, "POST /dry-run/user/4/offboard", request).await;
+        assert_eq!(status, 200, "{body}");
+        assert_eq!(body["response"].is_object(), is_shown, "{body}");
+    }
+}
+
 /// Returns a tailnet with a laptop that advertises a part of the router's subnet, and a database.
 async fn office() -> TestTailnet {
     let mut tailnet = TestTailnet::new().await;

@@ -32,7 +32,7 @@ async fn a_dry_run_changes_nothing_shows_no_secret_and_predicts_its_request() {
         assert!(world.first.cluster.tailnets() == before, "{name} has changed the state");
         assert!(!text.contains("skey-"), "{name}: {text}");
         let dry_run: DryRun = serde_json::from_str(&text).unwrap();
-        assert_eq!(dry_run.response.is_some(), route.has_dry_run_response, "{name}");
+        assert!(dry_run.response.is_none() || route.dry_run_response.is_some(), "{name}");
 
         let (status, text) = world.send_if(example, key, &dry_run.fingerprint).await;
         assert_eq!(status, route.status, "{name}: {text}");
