@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use tokio::sync::MutexGuard;
 use tokio::time::{Instant, sleep_until};
 
+use super::dry_run;
 use super::error::{self, ApiError};
 use super::state::ApiState;
 
@@ -114,17 +115,24 @@ impl ApiState {
         }
     }
 
-    /// Records the read of an operator in this tailnet's audit log. Changes have records of their own.
+    /// Records an operator's read or dry run in this tailnet's audit log. Changes have records of their own.
     pub(super) async fn record_visit(&self, route: &Route, request: &Extensions) {
         let (Some(additional), Some(Operator(name))) = (&self.additional, request.get()) else {
             return;
         };
-        if !route.permission.has_effect() && additional.is_new_visit(name, route.action) {
+        let (action, target) = if dry_run::is_requested(route, request) {
+            ("api.dry_run", route.action)
+        } else if route.permission.has_effect() {
+            return;
+        } else {
+            (route.action, "")
+        };
+        if additional.is_new_visit(name, route.action) {
             let event = AuditEvent {
                 actor: name.clone(),
                 source: request.get::<ClientAddress>().map(|address| address.0),
-                action: route.action.to_owned(),
-                target: String::new(),
+                action: action.to_owned(),
+                target: target.to_owned(),
             };
             self.cluster.audit_request(&event).await;
         }

@@ -264,6 +264,7 @@ async fn the_reads_and_changes_of_an_operator_are_in_the_audit_log_of_the_tailne
     let key = world.key("default", &["tailnets"]).await;
     for _ in 0..2 {
         world.ok(&key, "GET /t/acme/api/v1/node", json!({})).await;
+        world.ok(&key, "POST /t/acme/api/v1/dry-run/user", json!({ "name": "bob" })).await;
     }
     world.ok(&key, "POST /t/acme/api/v1/user", json!({ "name": "bob" })).await;
     let state = world.tailnets["acme"].state();
@@ -271,7 +272,7 @@ async fn the_reads_and_changes_of_an_operator_are_in_the_audit_log_of_the_tailne
     let of_operator = entries.filter(|entry| entry.actor.starts_with("operator: API key "));
     assert_eq!(
         Vec::from_iter(of_operator.map(|entry| entry.action.as_str())),
-        ["node.list", "user.create"]
+        ["node.list", "api.dry_run", "user.create"]
     );
 
     assert_eq!(world.status(&key, "GET /t/nowhere/api/v1/node").await, 404);

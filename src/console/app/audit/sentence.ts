@@ -11,6 +11,7 @@ export const ACTIONS: Record<string, string> = {
   'access.expire': 'closed|close an expired access request of %',
   'admin.sign_in': 'signed|sign in',
   'api.authenticate': 'used|use the API',
+  'api.dry_run': 'previewed|preview a change',
   'audit.trim': 'deleted|delete old audit records',
   'cli_login.approve': 'approved|approve a command-line login on %',
   'cli_login.reject': 'rejected|reject a command-line login on %',
