@@ -107,6 +107,11 @@ impl Caller {
         self.key.as_ref().is_some_and(|key| !key.is_link) && self.authority.is_limited()
     }
 
+    /// Returns the authority for reads. The tags of an OAuth client limit only its changes.
+    pub(super) fn read_authority(&self) -> Authority {
+        if self.is_limited_key() { self.authority.clone() } else { self.authority.without_limit() }
+    }
+
     /// Returns true unless the key is limited to other users or tags than the owners of an object.
     pub(super) fn sees(&self, user: Option<UserId>, tags: &[String]) -> bool {
         !self.is_limited_key() || self.authority.includes(user, tags)

@@ -48,7 +48,7 @@ impl Outcome {
         let (inputs, config, reader) = match administered {
             None => {
                 let inputs = [&before, &after].map(|side| side.netmap_input(copy.original_input()));
-                (inputs, call.streams().config(), call.caller().authority.clone())
+                (inputs, call.streams().config(), call.caller().read_authority())
             }
             // The effects are in another tailnet, in which an operator has all rights.
             Some(id) => {

@@ -224,3 +224,12 @@ async fn a_list_with_details_shows_creator_and_last_use_of_a_client() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_token_with_tags_sees_the_risk_of_an_empty_policy() {
+    let oauth = OauthCaller::new(&["policy_file", "auth_keys"]).await;
+    let closed = json!({"tagOwners": {"tag:own": []}, "grants": []});
+    oauth.tailnet.ok("PUT", "/policy", json!({"policy": closed.to_string()})).await;
+    let preview = oauth.expect(200, "POST", "/api/v2/dry-run/tailnet/-/acl", json!({})).await;
+    assert_eq!(preview["effects"]["risks"][0]["code"], "open_tailnet", "{preview}");
+}

@@ -209,6 +209,12 @@ impl Authority {
         self.users.is_some()
     }
 
+    /// Returns the same rights for all users and tags.
+    #[must_use]
+    pub fn without_limit(&self) -> Self {
+        Self { users: None, tags: None, ..self.clone() }
+    }
+
     /// Returns these users (`user:ID`) and tags; none if it is not limited.
     pub fn limit(&self) -> Vec<String> {
         let users = self.users.iter().flatten().map(|id| format!("user:{id}"));
