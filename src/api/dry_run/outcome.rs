@@ -18,7 +18,7 @@ use crate::call::{Call, StateCopy};
 /// Maximum number of routes that a note names.
 const NAMED_ROUTES_MAX: usize = 10;
 
-/// Everything that a request would cause, including what its caller may not read.
+/// What a request would cause. Its caller may not be allowed to read all of it.
 pub(crate) struct Outcome {
     pub(crate) comparison: Comparison,
     /// Authority of the caller in the compared tailnet.
@@ -62,7 +62,7 @@ impl Outcome {
                 (inputs, Arc::new(config), Authority::UNLIMITED)
             }
         };
-        let comparison = Comparison::of(&inputs[0], &inputs[1], &config, now);
+        let comparison = Comparison::for_reader(inputs.each_ref(), &reader, &config, now);
         Self { comparison, reader, records, kept_approvals, is_settled }
     }
 

@@ -21,13 +21,16 @@ use std::collections::BTreeSet;
 use hydrascale_policy::explain::AccessList;
 use hydrascale_policy::inbound::Flow;
 use hydrascale_state::Authority;
+use hydrascale_state::rights::Area;
 use hydrascale_types::{Meter, NodeId, Timestamp};
 
 use self::access::{AccessDiff, Direction};
+use self::cohorts::Cohorts;
 use self::hosts::HostDiff;
 use self::nodes::NodeEvent;
 use self::parts::Parts;
 use self::potential::PotentialDiff;
+use self::reader::Reader;
 use self::side::Side;
 pub use self::types::{
     AccessChange, Effects, Ends, HostChange, Listing, NetmapChange, NodeEffect, Potential, Risk,
@@ -61,13 +64,24 @@ impl Comparison {
         config: &NetmapConfig,
         now: Timestamp,
     ) -> Self {
-        let nodes = before.state.node_count().max(after.state.node_count()) as u64;
+        Self::for_reader([before, after], &Authority::UNLIMITED, config, now)
+    }
+
+    /// Like [`Self::of`], but skips the expensive parts that `caller` may not read.
+    pub fn for_reader(
+        inputs: [&NetmapInput; 2],
+        caller: &Authority,
+        config: &NetmapConfig,
+        now: Timestamp,
+    ) -> Self {
+        let nodes = inputs[0].state.node_count().max(inputs[1].state.node_count()) as u64;
         let meter = Meter::new("comparison_steps", STEPS_MAX + nodes * STEPS_PER_NODE);
-        Self::within([before, after], config, now, &meter)
+        Self::within(inputs, caller, config, now, &meter)
     }
 
     fn within(
         inputs: [&NetmapInput; 2],
+        caller: &Authority,
         config: &NetmapConfig,
         now: Timestamp,
         meter: &Meter,
@@ -77,10 +91,20 @@ impl Comparison {
         let sides = contexts.map(|context| Side::of(context, meter));
         let mut parts = Parts::default();
         let hosts = hosts::compare(&sides, config, meter);
-        let access = AccessDiff::of(&sides, NodeId(0), &mut parts, meter);
+        let reader = Reader { caller, states: inputs.map(|input| &*input.state) };
+        let mut access = AccessDiff::default();
+        if reader.reads(Area::Policy) {
+            access = AccessDiff::of(&sides, NodeId(0), &mut parts, meter);
+        } else if reader.reads(Area::Dns) {
+            access.cohorts = Cohorts::of(&sides, meter).unwrap_or_default();
+        }
         parts.add_settings(contexts, &access.cohorts, meter);
         parts.add_nodes(contexts);
-        let potential = PotentialDiff::of(&sides, meter);
+        let potential = if reader.reads(Area::Policy) {
+            PotentialDiff::of(&sides, meter)
+        } else {
+            PotentialDiff::default()
+        };
         Self {
             inputs: inputs.map(NetmapInput::clone),
             access,

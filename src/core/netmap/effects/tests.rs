@@ -189,12 +189,29 @@ fn a_caller_cannot_tell_apart_what_it_may_not_read() {
 }
 
 #[test]
+fn a_member_gets_the_same_effects_without_a_comparison_of_all_access() {
+    let mut net = tailnet();
+    let member = Authority::of_caller(&net.state, Some(&Credential::UserId(1))).unwrap();
+    let before = input(&net);
+    net.delete(LAPTOP);
+    let [own, full] = [&member, &Authority::UNLIMITED]
+        .map(|caller| Comparison::for_reader([&before, &input(&net)], caller, &config(), net.now));
+    assert!(own.lost().next().is_none() && full.lost().next().is_some());
+    assert_eq!(own.effects(&member), full.effects(&member));
+}
+
+#[test]
 fn a_comparison_at_its_limit_says_so_and_invents_nothing() {
     let net = tailnet();
     let same = input(&net);
     for limit in (0..6000).step_by(100) {
-        let comparison =
-            Comparison::within([&same, &same], &config(), net.now, &Meter::new("steps", limit));
+        let comparison = Comparison::within(
+            [&same, &same],
+            &Authority::UNLIMITED,
+            &config(),
+            net.now,
+            &Meter::new("steps", limit),
+        );
         let effects = comparison.effects(&Authority::UNLIMITED);
         assert_eq!(risks(&effects), ["incomplete"]);
         assert!(effects.sections().is_empty());
