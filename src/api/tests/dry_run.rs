@@ -168,6 +168,13 @@ async fn only_a_reader_of_the_audit_log_sees_what_an_offboarding_would_revoke() 
     }
 }
 
+#[tokio::test]
+async fn other_nameservers_for_all_nodes_are_risky() {
+    let path = "/api/v2/dry-run/tailnet/-/dns/nameservers";
+    let preview = office().await.ok("POST", path, json!({"dns": ["192.0.2.53"]})).await;
+    assert_eq!(preview["effects"]["risks"][0]["code"], "dns", "{preview}");
+}
+
 /// Returns a tailnet with a laptop that advertises a part of the router's subnet, and a database.
 async fn office() -> TestTailnet {
     let mut tailnet = TestTailnet::new().await;

@@ -65,7 +65,7 @@ impl<'a> Reader<'a> {
         names.collect()
     }
 
-    fn user_name(self, id: UserId) -> String {
+    pub(super) fn user_name(self, id: UserId) -> String {
         let users = self.states.iter().filter_map(|state| state.user(id));
         let name = users.flat_map(|user| [&user.name, &user.email]).find(|name| !name.is_empty());
         name.map_or_else(|| format!("user {id}"), String::clone)

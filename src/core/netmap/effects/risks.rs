@@ -4,18 +4,21 @@ use std::collections::BTreeSet;
 
 use hydrascale_policy::inbound::Services;
 use hydrascale_policy::{Holder, Opening};
-use hydrascale_state::rights::Area;
+use hydrascale_state::rights::{Area, Rights};
 
 use super::Risk;
 use super::access::{Direction, Group, Row};
 use super::cohorts::{Cohort, CohortNo};
 use super::hosts::HostEvent;
 use super::nodes::NodeEvent;
+use super::parts::Part;
 use super::potential::{Cause, Offer};
 use super::view::View;
 
 /// Maximum number of nodes that a routine change disconnects: the devices of one person.
 const ROUTINE_NODES_MAX: usize = 5;
+/// DNS settings in which a mistake stops all lookups, or all lookups of nodes.
+const RESOLVER_SETTINGS: [&str; 3] = ["Resolvers", "FallbackResolvers", "Proxied"];
 
 impl View<'_> {
     pub(super) fn risks(&self) -> Vec<Risk> {
@@ -50,6 +53,16 @@ impl View<'_> {
                 "many_nodes",
                 (cut > ROUTINE_NODES_MAX).then(|| format!("{cut} nodes are disconnected")),
             ),
+            (
+                "role",
+                summary(self.promoted_users().into_iter(), |name| {
+                    format!("{name} gains administrative rights")
+                }),
+            ),
+            (
+                "dns",
+                self.changes_resolvers().then(|| "most nodes get other DNS resolvers".to_owned()),
+            ),
             ("wide_gain", self.wide_change(Direction::Gained, changes_policy)),
             ("wide_loss", self.wide_change(Direction::Lost, changes_policy)),
             ("potential", summary(offers, |offer| reader.potential(offer, cohorts).text)),
@@ -61,6 +74,26 @@ impl View<'_> {
     pub(super) fn opens_tailnet(&self) -> bool {
         let is_open = self.all.inputs.each_ref().map(|input| input.engine.document().allows_all());
         is_open == [false, true] && self.reader.reads(Area::Policy)
+    }
+
+    /// Returns the names of the users whose role gains rights. No netmap shows these.
+    pub(super) fn promoted_users(&self) -> Vec<String> {
+        if !self.reader.reads(Area::Users) {
+            return Vec::new();
+        }
+        let [before, after] = self.reader.states;
+        let promoted = after.users().filter(|user| {
+            let held = before.user(user.id).map_or(Rights::NONE, |old| Rights::of_role(old.role));
+            !held.covers(Rights::of_role(user.role))
+        });
+        promoted.map(|user| self.reader.user_name(user.id)).collect()
+    }
+
+    fn changes_resolvers(&self) -> bool {
+        self.parts.iter().any(|(part, nodes)| {
+            matches!(part, Part::Dns(name) if RESOLVER_SETTINGS.contains(&name.as_str()))
+                && 2 * nodes.len() > self.reader.states[0].node_count()
+        })
     }
 
     /// Describes a change of access that concerns most destinations, or else takes access away from

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::caller::Credential;
+use hydrascale_state::UserRole;
 use hydrascale_state::testing::{Tailnet, done_id, op};
 use serde_json::{Value, json};
 
@@ -80,6 +81,18 @@ fn a_tagged_laptop_loses_its_owner() {
     assert_has(&effects, "laptop (alice) loses its owner and belongs to tag:prod");
     assert_has(&effects, "tag:prod (laptop) -> tag:db (db): 0-21, 23-65535, udp:22");
     assert!(risks(&effects).contains(&"owner_lost"));
+}
+
+#[test]
+fn a_promotion_is_risky_and_a_demotion_is_not() {
+    for (role, expected) in [(UserRole::Admin, true), (UserRole::Member, false)] {
+        let mut net = tailnet();
+        net.ok(op::set_role(2, UserRole::Auditor));
+        let effects = effects_of(net, |net| {
+            net.ok(op::set_role(2, role));
+        });
+        assert_eq!(risks(&effects).contains(&"role"), expected, "{effects:#?}");
+    }
 }
 
 #[test]

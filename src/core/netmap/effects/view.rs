@@ -38,7 +38,7 @@ pub(super) struct View<'a> {
     pub(super) offers: Vec<&'a Offer>,
     pub(super) hosts: Vec<&'a HostDiff>,
     pub(super) nodes: Vec<(NodeEvent, NodeId)>,
-    parts: Vec<(&'a Part, Vec<NodeId>)>,
+    pub(super) parts: Vec<(&'a Part, Vec<NodeId>)>,
 }
 
 impl<'a> View<'a> {
@@ -149,7 +149,7 @@ impl<'a> View<'a> {
         let steady = self.parts.iter().filter(|(part, _)| **part != Part::Routes);
         let parts = steady.map(|(part, _)| json!(part.to_string()));
         let entries = rows.chain(offers).chain(hosts).chain(nodes).chain(parts);
-        let flags = json!([self.is_incomplete(), self.opens_tailnet()]);
+        let flags = json!([self.is_incomplete(), self.opens_tailnet(), self.promoted_users()]);
         let hashes = entries.chain([flags]).map(|entry| hash(&entry.to_string()));
         format!("{:016x}", hashes.fold(0, u64::wrapping_add))
     }
