@@ -161,7 +161,7 @@ impl<'a, 'b> Context<'a, 'b> {
         }));
     }
 
-    /// Prints the effects of a write to the error stream, for a command with its own result or question.
+    /// Prints the effects of a write to the error stream, for a command with its own result.
     pub(super) async fn hint_effects<Q: Serialize, R>(
         &mut self,
         call: &Call<Q, R>,
@@ -175,12 +175,25 @@ impl<'a, 'b> Context<'a, 'b> {
         Ok(())
     }
 
+    /// Like [`Self::confirm`], but the user must type `name`, and another answer is an error.
+    pub(super) fn confirm_name(&mut self, question: &str, name: &str) -> anyhow::Result<()> {
+        if self.shows_preview() {
+            self.review.question =
+                Some(Question::Name { text: question.to_owned(), name: name.to_owned() });
+        } else if !self.is_forced() {
+            self.out.confirm_name(question, name)?;
+        }
+        Ok(())
+    }
+
     /// Asks for confirmation, unless `--force` was given. Prints `declined` if the answer is no.
     /// If the write is previewed, this returns true, and the client asks below the preview.
     pub fn confirm(&mut self, question: &str, declined: &str) -> anyhow::Result<bool> {
         if self.shows_preview() {
-            self.review.question =
-                Some(Question { text: question.to_owned(), declined: declined.to_owned() });
+            self.review.question = Some(Question::YesOrNo {
+                text: question.to_owned(),
+                declined: declined.to_owned(),
+            });
             return Ok(true);
         }
         if self.is_forced() || self.out.confirm(question)? {

@@ -254,6 +254,14 @@ impl<'a> Output<'a> {
         Ok(matches!(answer.to_lowercase().as_str(), "y" | "yes" | "sure"))
     }
 
+    /// Asks for the name of an object that is about to be deleted, and fails on another answer.
+    pub(super) fn confirm_name(&mut self, question: &str, name: &str) -> anyhow::Result<()> {
+        if self.ask(question)? != name {
+            bail!("nothing was deleted: the answer is not {name}");
+        }
+        Ok(())
+    }
+
     /// Asks a question on standard error, and returns the line that answers it.
     pub(super) fn ask(&mut self, question: &str) -> anyhow::Result<String> {
         print(self.err, &format!("{question} "), &[])?;

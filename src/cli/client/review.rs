@@ -29,10 +29,11 @@ pub(crate) enum WriteMode {
 
 /// Question before a change.
 #[derive(Clone)]
-pub(crate) struct Question {
-    pub(crate) text: String,
-    /// Result of the command if the answer is no.
-    pub(crate) declined: String,
+pub(crate) enum Question {
+    /// `declined` is the result of the command if the answer is no.
+    YesOrNo { text: String, declined: String },
+    /// The user must type `name`. Another answer is an error.
+    Name { text: String, name: String },
 }
 
 type Describe = dyn Fn(&serde_json::Value) -> Option<String> + Send + Sync;
@@ -189,7 +190,13 @@ impl Review {
     /// Asks on the terminal of the process. Only a yes is not an error.
     fn ask(&self, preview: &str) -> Result<(), ClientError> {
         let (text, declined) = match &self.question {
-            Some(question) => (question.text.as_str(), question.declined.as_str()),
+            Some(Question::Name { text, name }) => {
+                return Output::with_standard_streams(|out| {
+                    out.confirm_name(&format!("{preview}{text}"), name)
+                })
+                .map_err(|error| ClientError::Unanswered(error.into()));
+            }
+            Some(Question::YesOrNo { text, declined }) => (text.as_str(), declined.as_str()),
             None => ("Apply this change?", "Nothing was changed"),
         };
         match Output::with_standard_streams(|out| out.confirm(&format!("{preview}{text}"))) {

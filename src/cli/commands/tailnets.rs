@@ -4,7 +4,6 @@ pub mod sso;
 
 use anyhow::ensure;
 use clap::{Args, Subcommand};
-use hydrascale_api_types::NoBody;
 use hydrascale_api_types::tailnets::{
     CREATE_TAILNET, DELETE_TAILNET, GET_TAILNET, LIST_RESERVED_NAMES, LIST_TAILNETS, NewTailnet,
     RELEASE_TAILNET_NAME, TailnetChange, TailnetJson, UPDATE_TAILNET,
@@ -236,22 +235,12 @@ async fn delete(name: &str, now: bool, context: &mut Context<'_, '_>) -> anyhow:
         false => format!("`tailnets restore {name}` brings it back within seven days"),
     };
     let call = DELETE_TAILNET.call([&tailnet.id]).optional_query("now", now.then_some(true));
-    let mut api = context.api()?.clone();
-    if !context.is_forced() && !context.is_dry_run() {
-        if context.shows_preview() {
-            context.hint_effects(&call, &NoBody).await?;
-        }
-        let question = format!(
-            "This revokes the access of all nodes of {name} ({nodes}). {effect}. Type its name to \
-             delete it:"
-        );
-        ensure!(
-            context.out.ask(&question)? == *name,
-            "nothing was deleted: the answer is not {name}"
-        );
-        api = api.without_review();
-    }
-    let answer = api.call(call).await?;
+    let question = format!(
+        "This revokes the access of all nodes of {name} ({nodes}). {effect}. Type its name to \
+         delete it:"
+    );
+    context.confirm_name(&question, name)?;
+    let answer = context.api()?.call(call).await?;
     context.out.result(&format!("Tailnet {name} deleted. {effect}"), &answer)
 }
 

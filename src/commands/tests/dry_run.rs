@@ -172,6 +172,21 @@ fn a_terminal_asks_before_a_laptop_is_tagged_and_again_if_the_effects_have_chang
 }
 
 #[test]
+fn a_tailnet_is_deleted_only_with_the_fingerprint_of_its_preview() {
+    let is_unchecked = |request: &Request| {
+        request.method() == Method::DELETE
+            && is_write(request)
+            && !request.headers().contains_key("if-effects")
+    };
+    let replica = start_refusing(is_unchecked, StatusCode::BAD_REQUEST, "no fingerprint");
+    script(&replica, "tailnets create acme --base-domain acme.test");
+    let mut terminal = Terminal::run(&replica, "hydrascale tailnets delete acme");
+    terminal.expect_question(&["Type its name"]);
+    terminal.answer("acme");
+    terminal.expect_result("Tailnet acme deleted");
+}
+
+#[test]
 fn a_terminal_does_not_ask_for_routine_changes_with_force_or_as_headscale() {
     let replica = start();
     for (line, result) in [

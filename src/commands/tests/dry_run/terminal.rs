@@ -13,7 +13,7 @@ use crate::tests::{environment, hooks};
 
 const LINE: &str = "TERMINAL_COMMAND";
 const SOCKET: &str = "HEADSCALE_UNIX_SOCKET";
-const PROMPT: &str = "[y/n] ";
+const PROMPTS: [&str; 2] = ["[y/n] ", "to delete it: "];
 
 /// Entry point of the process on the terminal.
 #[test]
@@ -49,7 +49,7 @@ impl Terminal {
     pub(super) fn expect_question(&mut self, texts: &[&str]) {
         let screen = self.read();
         assert!(
-            screen.ends_with(PROMPT) && texts.iter().all(|text| screen.contains(text)),
+            is_asking(screen.as_bytes()) && texts.iter().all(|text| screen.contains(text)),
             "{screen}"
         );
     }
@@ -61,7 +61,7 @@ impl Terminal {
     /// Checks that the command succeeds without another question.
     pub(super) fn expect_result(mut self, text: &str) {
         let screen = self.read();
-        assert!(!screen.ends_with(PROMPT) && screen.contains(text), "{screen}");
+        assert!(!is_asking(screen.as_bytes()) && screen.contains(text), "{screen}");
         assert!(self.0.wait().unwrap().success(), "{screen}");
     }
 
@@ -70,9 +70,13 @@ impl Terminal {
         let output = self.0.stdout.as_mut().unwrap();
         let mut screen = Vec::new();
         let mut byte = [0];
-        while !screen.ends_with(PROMPT.as_bytes()) && output.read_exact(&mut byte).is_ok() {
+        while !is_asking(&screen) && output.read_exact(&mut byte).is_ok() {
             screen.extend(byte);
         }
         String::from_utf8(screen).unwrap()
     }
+}
+
+fn is_asking(screen: &[u8]) -> bool {
+    PROMPTS.iter().any(|prompt| screen.ends_with(prompt.as_bytes()))
 }
