@@ -364,7 +364,7 @@ fn plan(state: &State, text: &str, is_changed: bool) -> Plan {
     }
     let mut versions = state.policy_versions().rev();
     let seen = versions.find(|policy| policy.text == text);
-    let forgets = version > 0 && state.policy_version(1).is_none();
+    let forgets = version > state.policy_versions().count() as u64;
     match seen {
         Some(old) => Plan::Outdated(old.version),
         None if forgets => Plan::PossiblyOutdated,

@@ -68,6 +68,7 @@ enum Key {
 struct Share {
     author: String,
     has_deletions: bool,
+    has_policies: bool,
 }
 
 impl Share {
@@ -77,7 +78,11 @@ impl Share {
             None if row.is_automatic => "leader".to_owned(),
             None => row.credential.clone(),
         };
-        Self { author, has_deletions: is_deletion(row) }
+        Self {
+            author,
+            has_deletions: is_deletion(row),
+            has_policies: row.kind() == FieldKind::Policy,
+        }
     }
 }
 

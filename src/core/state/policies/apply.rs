@@ -63,6 +63,19 @@ impl Txn<'_> {
         })
     }
 
+    /// Returns the two newest versions, then those that an undo may need, then the rest by age.
+    fn policies_by_importance(&self) -> Vec<&PolicyVersion> {
+        let targets = self.state.policy_undo_targets();
+        let mut policies: Vec<&PolicyVersion> =
+            self.state.policy_versions().rev().map(AsRef::as_ref).collect();
+        if let Some(older) = policies.get_mut(2..) {
+            older.sort_by_key(|policy| {
+                targets.iter().position(|version| *version == policy.version).unwrap_or(usize::MAX)
+            });
+        }
+        policies
+    }
+
     fn delete_old_policies(&mut self) {
         let quota =
             self.state.quota(Quota::PolicyBytes).and_then(|bytes| usize::try_from(bytes).ok());
@@ -72,7 +85,7 @@ impl Txn<'_> {
         let mut bytes = 0_usize;
         let mut kept = 0_usize;
         let mut old = Vec::new();
-        for policy in self.state.policy_versions().rev() {
+        for policy in self.policies_by_importance() {
             bytes = bytes.saturating_add(policy.text.len());
             if kept > 0 && (kept == VERSIONS_KEPT || bytes > bytes_max.min(VERSIONS_BYTES_MAX)) {
                 old.push(policy.version);

@@ -1,20 +1,45 @@
 //! Undo of policy changes. The journal has hashes and version numbers; the history has the texts.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use hydrascale_proto::state::v1::{FieldKind, JournalRow, Refusal, SetPolicy, Undo};
 
+use super::Key;
+use super::fields::Field;
 use crate::State;
 use crate::apply::txn::Txn;
 
 /// Policy with the same effect as none.
 const EMPTY_POLICY: &str = "{}";
+/// Maximum number of versions that the history keeps for an undo in place of newer ones.
+const UNDO_TARGETS_MAX: usize = 20;
 
 impl State {
     /// Returns the policy that an undo of these changes sets, so that the proposer can validate it.
     pub fn undo_policy(&self, changes: &[u64]) -> Option<&str> {
         text_of(self, revertible(self, changes).last()?.object_id)
+    }
+
+    /// Returns the stored versions that an undo is most likely to need, the likeliest first.
+    ///
+    /// A version ranks high if another actor replaced it, or if it was in force for an hour.
+    /// Neither is true of the versions that a runaway script creates.
+    pub(crate) fn policy_undo_targets(&self) -> Vec<u64> {
+        let replacement = |id: u64| {
+            let field = Field { kind: FieldKind::Policy, id, name: String::new() };
+            self.journal.find(Key::Field(field)).next()
+        };
+        let ranked = BTreeSet::from_iter(self.policy_versions().filter_map(|policy| {
+            let end = replacement(policy.version)?;
+            let start = replacement(policy.version.saturating_sub(1));
+            let minutes = end.at_ms.saturating_sub(policy.created_at.unix_ms()) / 60_000;
+            let is_transient =
+                minutes < 60 && start.is_some_and(|change| change.actor == end.actor);
+            Some((is_transient, Reverse(minutes), policy.version))
+        }));
+        ranked.into_iter().take(UNDO_TARGETS_MAX).map(|(.., version)| version).collect()
     }
 }
 

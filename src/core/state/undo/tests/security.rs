@@ -112,8 +112,9 @@ fn a_backup_brings_a_stolen_node_back_only_if_it_is_named() {
 }
 
 #[test]
-fn a_flood_of_edits_does_not_displace_a_deletion() {
+fn a_flood_of_edits_does_not_displace_a_deletion_or_a_policy() {
     let mut net = tailnet();
+    let of_policy = change(&mut net, op::set_policy("{ }"));
     change(&mut net, op::delete_node(1));
     for number in 0..600 {
         let domain = format!("{number}{}", "a".repeat(60_000));
@@ -126,5 +127,23 @@ fn a_flood_of_edits_does_not_displace_a_deletion() {
         );
     }
     assert!(net.state.journal().count() < 600);
+    assert_eq!(net.state.undo_policy(&of_policy), Some("{}"));
     assert!(net.state.deleted_node(NodeId(1)).is_some());
+}
+
+#[test]
+fn a_flood_of_policies_does_not_displace_the_version_before_it() {
+    for (count, bytes) in [(120, 0), (10, 3_900_000)] {
+        let mut net = tailnet();
+        change_all(&mut net, (0..25).map(|number| op::set_policy(&format!("// good {number}"))));
+        net.pass(5 * 60_000);
+        let mut changes = Vec::new();
+        for number in 0..count {
+            let policy = op::set_policy(&format!("// {number} {}", "x".repeat(bytes)));
+            apply_unchecked(&mut net, LEVEL_0_2, op::with_key(ADMIN, policy));
+            changes.extend(last_changes(&net));
+        }
+        assert!(net.state.policy_versions().count() < 25 + count);
+        assert!(plan(&net, ADMIN, &changes).state.policy().unwrap().text == "// good 24");
+    }
 }
