@@ -21,6 +21,7 @@ use tokio::sync::{broadcast, watch};
 
 use super::backup::CarryOver;
 use super::backup::trigger::needs_backup;
+use super::metrics::JOURNAL_EVICTIONS;
 use super::proposals::transfer::TransferMeter;
 use super::secrets::new_keys::NewKeys;
 use super::view::{Applied, AppliedChange, CHANGES_KEPT, View};
@@ -221,6 +222,8 @@ impl StateMachine for Machine {
         let applied = self
             .measure(id, &command, bytes, || working.tailnets.apply(&ctx, id, &command))
             .map_err(|error| halt("this version cannot apply the command", error))?;
+        let change = applied.changes.additional.get(&id).unwrap_or(&applied.changes.first);
+        JOURNAL_EVICTIONS.fetch_add(change.journal_evictions, Ordering::Relaxed);
         working.changes.merge(applied.changes);
         if !applied.writes.is_empty() && needs_backup(&command) {
             self.index_to_back_up.store(ctx.index, Ordering::Relaxed);

@@ -1,5 +1,7 @@
 //! Counters of the cluster handle.
 
+use std::sync::atomic::AtomicU64;
+
 use hydrascale_net::cpu_share::CPU_PAUSES;
 use hydrascale_net::metrics::{CounterBy, family_with};
 use hydrascale_net::resolver::DELAYED_LOOKUPS;
@@ -9,6 +11,9 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 
 use super::error::ProposeError;
+
+/// Number of changes that full undo journals have lost, in this process.
+pub(super) static JOURNAL_EVICTIONS: AtomicU64 = AtomicU64::new(0);
 
 /// Limits on proposals and on other work of a tailnet, as label values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
@@ -57,6 +62,8 @@ pub enum Limit {
     CpuShare,
     /// `IDLE_MAX` of running tailnets; the least recently used one stops
     IdleTailnets,
+    /// The size of the undo journal; a change can no longer be undone
+    UndoJournal,
 }
 
 hydrascale_net::metrics! {
@@ -66,6 +73,7 @@ hydrascale_net::metrics! {
             CounterBy::new("bound")
                 .with(Limit::Queue)
                 .with_static(Limit::Lookups, &DELAYED_LOOKUPS)
+                .with_static(Limit::UndoJournal, &JOURNAL_EVICTIONS)
                 .with_static(Limit::CpuShare, &CPU_PAUSES);
         soft_retries: Counter = "soft_state_retries",
             "Node reports and ends of map streams that had to be proposed again";

@@ -64,6 +64,8 @@ pub struct Change {
     pub duplicates: bool,
     /// True if a restore has brought deleted nodes back. A merged change may list them as removed.
     pub revived_nodes: bool,
+    /// Number of changes that the undo journal has evicted or skipped for lack of room.
+    pub journal_evictions: u64,
     /// Additional tailnets whose entry was created, changed or removed.
     pub tailnets: BTreeSet<TailnetId>,
 }
@@ -123,6 +125,7 @@ impl Change {
             alarms,
             duplicates,
             revived_nodes,
+            journal_evictions,
             tailnets,
         } = later;
         for (id, change) in nodes {
@@ -151,6 +154,7 @@ impl Change {
         self.alarms |= alarms;
         self.duplicates |= duplicates;
         self.revived_nodes |= revived_nodes;
+        self.journal_evictions += journal_evictions;
         self.tailnets.extend(tailnets);
     }
 

@@ -39,10 +39,12 @@ impl Txn<'_> {
         // An undo starts with the newest change.
         changes.sort_by_key(|change| std::cmp::Reverse(change.kind));
         let mut bytes = 0;
-        for change in changes {
+        let total = changes.len();
+        for (position, change) in changes.into_iter().enumerate() {
             let Some(change) = complete(change, before, &self.state) else { continue };
             bytes += row_bytes(Some(&change));
             if bytes > OPERATION_BYTES_MAX || self.exceeds_hard_limit() {
+                self.change.journal_evictions += (total - position) as u64;
                 break;
             }
             let last_id = self.state.journal.rows.get_max().map_or(0, |(id, _)| *id);
@@ -166,6 +168,7 @@ impl Txn<'_> {
         while self.state.stored.of::<JournalRow>() > limit
             && let Some(id) = self.change_to_evict()
         {
+            self.change.journal_evictions += 1;
             self.delete_change(id);
         }
     }

@@ -7,7 +7,7 @@ use hydrascale_proto::state::v1::{self, Command};
 use hydrascale_types::{NodeId, UserId};
 
 use crate::testing::{Tailnet, is_refused, op, proof_of, registration_with};
-use crate::{ApplyContext, Node, State, UndoPlan, UndoRequest, UserRole};
+use crate::{Applied, ApplyContext, Node, State, UndoPlan, UndoRequest, UserRole};
 
 /// API key with every right.
 const ADMIN: u64 = 1;
@@ -261,10 +261,11 @@ fn reasons(plan: &UndoPlan) -> Vec<&str> {
 }
 
 /// Applies a command without reloading the state afterwards, which is slow for a large one.
-fn apply_unchecked(net: &mut Tailnet, level: u32, op: Op) {
+fn apply_unchecked(net: &mut Tailnet, level: u32, op: Op) -> Applied {
     let ctx = ApplyContext { index: 0, now: net.now, level };
     let applied = net.state.apply(&ctx, &Command { op: Some(op) }).unwrap();
     assert!(!is_refused(&applied), "{:?}", applied.outcome);
+    applied
 }
 
 fn summary(state: &State) -> Vec<String> {

@@ -116,17 +116,16 @@ fn a_flood_of_edits_does_not_displace_a_deletion_or_a_policy() {
     let mut net = tailnet();
     let of_policy = change(&mut net, op::set_policy("{ }"));
     change(&mut net, op::delete_node(1));
+    let mut evictions = 0;
     for number in 0..600 {
         let domain = format!("{number}{}", "a".repeat(60_000));
         let domains = vec![v1::SplitDomain { domain, servers: Vec::new() }];
         let set = v1::DnsOverrides { split: Some(v1::SplitDns { domains }), ..Default::default() };
-        apply_unchecked(
-            &mut net,
-            LEVEL_0_2,
-            op::with_key(ADMIN, v1::OverrideDns { set: Some(set) }),
-        );
+        let command = op::with_key(ADMIN, v1::OverrideDns { set: Some(set) });
+        evictions += apply_unchecked(&mut net, LEVEL_0_2, command).change.journal_evictions;
     }
     assert!(net.state.journal().count() < 600);
+    assert_eq!(net.state.journal().count() as u64 + evictions, 602);
     assert_eq!(net.state.undo_policy(&of_policy), Some("{}"));
     assert!(net.state.deleted_node(NodeId(1)).is_some());
 }
