@@ -37,15 +37,16 @@ impl Selection {
         Ok(Self { changes, permanent, target: format!("record {id}") })
     }
 
-    /// Leaves out the actor's undos of its own changes, or repeating the request would make the
-    /// mistake again.
+    /// Leaves out the actor's undos of its own changes in the same period. Otherwise, repeating the
+    /// request would repeat the mistake.
     pub(super) fn of_actor(state: &State, name: &str, since: Timestamp) -> ApiResult<Self> {
         let actor = Actor::find(state, name)?;
         let is_selected =
             |at_ms: i64, recorded: &str| at_ms >= since.unix_ms() && actor.matches(recorded);
         let changes: Vec<_> = state
             .journal()
-            .filter(|change| is_selected(change.at_ms, &change.actor) && !change.is_own_undo)
+            .filter(|change| is_selected(change.at_ms, &change.actor))
+            .filter(|change| change.corrects_from_ms.is_none_or(|from| from < since.unix_ms()))
             .collect();
         let covered: BTreeSet<u64> =
             changes.iter().flat_map(|change| &change.records).copied().collect();

@@ -100,6 +100,19 @@ async fn the_changes_of_a_person_are_those_of_their_keys_since_the_time() {
 }
 
 #[tokio::test]
+async fn a_thief_cannot_hide_a_change_by_undoing_earlier_work_of_the_same_key() {
+    let tailnet = tailnet().await;
+    let key = person(&tailnet, "admin").await;
+    assert_eq!(status(&tailnet, &key, "DELETE /node/2").await, 200);
+    tailnet.control.advance(Duration::from_mins(1));
+    let body = json!({"actor": "admin", "since": tailnet.control.now()});
+    let (code, _) = call(&tailnet, &key, "POST /deleted/node/restore", json!({"ids": ["2"]})).await;
+    assert_eq!(code, 200);
+    tailnet.ok("POST", "/undo", body).await;
+    assert_eq!(listed(&tailnet, "/node").await, ["builder", "laptop"]);
+}
+
+#[tokio::test]
 async fn an_undo_and_its_preview_need_the_right_to_make_the_change() {
     let tailnet = tailnet().await;
     tailnet.ok("DELETE", "/node/2", json!({})).await;

@@ -80,10 +80,12 @@ impl Txn<'_> {
         row.credential = entity.as_ref().map(ToString::to_string).unwrap_or_default();
         row.person_id = authority.user().map(|id| id.0);
         if let Op::Undo(undo) = inner(op) {
-            let mut undone = undo.changes.iter().filter_map(|id| before.journal.rows.get(id));
+            let undone = undo.changes.iter().filter_map(|id| before.journal.rows.get(id));
             row.is_undo = true;
-            row.is_own_undo = undone
+            let is_own = undone
+                .clone()
                 .all(|change| change.is_automatic || change.actor == row.actor && !change.is_undo);
+            row.corrects_from_ms = undone.map(|change| change.at_ms).min().filter(|_| is_own);
         }
         // A member removes a device because it is lost.
         Some((row, authority.rights.covers(Rights::write(Area::Devices))))
