@@ -81,7 +81,7 @@ impl Draw<'_> {
 
     pub(super) fn offboard_user(&self) -> Drawn<v1::OffboardUser> {
         let user = self.user()?.id;
-        let leftovers = self.state.leftovers(user).into_iter();
+        let leftovers = self.state.leftovers_with_deleted(user).into_iter();
         let mut texts = self.subset(20, leftovers.map(|leftover| leftover.entity.to_string()));
         texts.extend(self.texts(20, &Entity::KINDS));
         texts.extend(self.texts(85, &["all"]));

@@ -45,7 +45,7 @@ async fn lineage(call: Call, [entity]: Path<1>, _: NoBody) -> ApiResult<LineageR
         creators: creators.map(|creator| render(&creator)).collect(),
         first_caller,
         responsible: state.person_of(&entity).map(|id| render(&Entity::User(id))),
-        descendants: active_descendants(&state, &entity, now).iter().map(render).collect(),
+        descendants: revocable_descendants(&state, &entity, now).iter().map(render).collect(),
     })
 }
 
@@ -63,7 +63,7 @@ async fn revoke_stolen(
     call.propose(op).await?;
     let mut all =
         Vec::from_iter(Some(entity.clone()).filter(|candidate| before.is_active(candidate, now)));
-    all.extend(active_descendants(&before, &entity, now));
+    all.extend(revocable_descendants(&before, &entity, now));
     let (remaining, ended) = outcome(&call, &before, &all);
     Ok(RevokeResponse { ended, remaining })
 }
@@ -73,7 +73,7 @@ fn outcome(call: &Call, before: &State, all: &[Entity]) -> (Vec<EntityJson>, Vec
     let after = call.newest_state();
     let now = call.now();
     let rendered = all.iter().map(|entity| EntityJson {
-        active: after.is_active(entity, now),
+        active: after.is_revocable(entity, now),
         ..render(before, entity, now)
     });
     rendered.partition(|entity| entity.active)
@@ -105,14 +105,15 @@ async fn leftovers(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<LeftoversR
     let state = call.state();
     let user = find_user(&state, &id)?;
     let now = call.now();
-    let leftovers = state.leftovers(user.id).into_iter().map(|leftover| LeftoverJson {
-        entity: EntityJson {
-            kind: state.kind_of_leftover(&leftover.entity).to_owned(),
-            ..render(&state, &leftover.entity, now)
-        },
-        personal: leftover.is_personal,
-        through: leftover.through.map(|client| client.to_string()),
-    });
+    let leftovers =
+        state.leftovers_with_deleted(user.id).into_iter().map(|leftover| LeftoverJson {
+            entity: EntityJson {
+                kind: state.kind_of_leftover(&leftover.entity).to_owned(),
+                ..render(&state, &leftover.entity, now)
+            },
+            personal: leftover.is_personal,
+            through: leftover.through.map(|client| client.to_string()),
+        });
     Ok(LeftoversResponse {
         leftovers: leftovers.filter(|leftover| leftover.entity.active).collect(),
         mentions: permissions(&call, &state).await?.mentions(user),
@@ -140,8 +141,8 @@ async fn offboard(
     call.extend_target(&format!("end [{end}], hand over [{hand_over}]"));
     let mentions = permissions(&call, &before).await?.mentions(user);
     call.propose(op).await?;
-    let all = before.leftovers(user.id).into_iter().map(|leftover| leftover.entity);
-    let all = Vec::from_iter(all.filter(|entity| before.is_active(entity, now)));
+    let all = before.leftovers_with_deleted(user.id).into_iter().map(|leftover| leftover.entity);
+    let all = Vec::from_iter(all.filter(|entity| before.is_revocable(entity, now)));
     let (kept, ended) = outcome(&call, &before, &all);
     let after = call.newest_state();
     let seen = after
@@ -157,7 +158,9 @@ async fn offboard(
 
 /// Returns a warning if the plain deletion of a credential leaves what it has created.
 pub(crate) fn deletion_warnings(call: &Call, entity: &Entity) -> Warnings {
-    let left = active_descendants(&call.newest_state(), entity, call.now());
+    let state = call.newest_state();
+    let mut left = state.descendants(entity);
+    left.retain(|descendant| state.is_active(descendant, call.now()));
     let count = |kind| left.iter().filter(|leftover| leftover.kind() == kind).count();
     let counts = Entity::KINDS.map(|kind| (count(kind), kind));
     let kinds = counts.iter().filter(|(count, _)| *count > 0);
@@ -170,9 +173,9 @@ pub(crate) fn deletion_warnings(call: &Call, entity: &Entity) -> Warnings {
     Warnings { warnings }
 }
 
-fn active_descendants(state: &State, entity: &Entity, now: Timestamp) -> Vec<Entity> {
-    let mut descendants = state.descendants(entity);
-    descendants.retain(|descendant| state.is_active(descendant, now));
+fn revocable_descendants(state: &State, entity: &Entity, now: Timestamp) -> Vec<Entity> {
+    let mut descendants = state.recorded_descendants(entity);
+    descendants.retain(|descendant| state.is_revocable(descendant, now));
     descendants
 }
 
@@ -202,14 +205,21 @@ fn find_user<'a>(state: &'a State, id: &str) -> ApiResult<&'a User> {
 
 fn render(state: &State, entity: &Entity, now: Timestamp) -> EntityJson {
     let former = || state.creation(entity).map(|row| row.name.clone());
-    let name = state.name_of(entity).or_else(former);
+    let name = state.name_of(entity).or_else(|| name_of_deleted(state, entity)).or_else(former);
     EntityJson {
         id: entity.to_string(),
         kind: entity.kind().to_owned(),
         name: name.unwrap_or_else(|| entity.to_string()),
         details: details(state, entity).unwrap_or_default(),
-        active: state.is_active(entity, now),
+        active: state.is_revocable(entity, now),
     }
+}
+
+/// Names a deleted node that can be restored, or one of its approvals.
+fn name_of_deleted(state: &State, entity: &Entity) -> Option<String> {
+    let (Entity::Node(id) | Entity::Approval(id, _)) = entity else { return None };
+    let node = format!("deleted node {id} ({})", state.deleted_node(*id)?.row.given_name);
+    Some(if matches!(entity, Entity::Node(_)) { node } else { format!("approval of {node}") })
 }
 
 fn details(state: &State, entity: &Entity) -> Option<String> {

@@ -145,6 +145,12 @@ impl State {
             if self.journal.index.contains_key(Key::DeletedNode(*id)) && self.node(*id).is_none())
     }
 
+    /// Returns true if an entity is active, or would be after its node is restored.
+    pub fn is_revocable(&self, entity: &Entity, now: Timestamp) -> bool {
+        self.is_active(entity, now)
+            || self.is_restorable(entity) && self.creation(entity).is_some_and(|row| !row.ended)
+    }
+
     /// Returns the command that deletes the changes beyond [`UNDO_RETENTION`], if there are any.
     pub fn journal_trim_command(
         &self,

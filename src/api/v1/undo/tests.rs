@@ -31,6 +31,16 @@ async fn one_undo_restores_the_nodes_and_the_policy_but_no_stolen_node() {
 }
 
 #[tokio::test]
+async fn revoking_the_key_of_a_script_first_keeps_its_victims_restorable() {
+    let tailnet = tailnet().await;
+    let body = run_script(&tailnet).await;
+    let path = format!("/credential/api-key:{}/revoke", body["actor"].as_str().unwrap());
+    tailnet.ok("POST", &path, json!({"withNodes": true})).await;
+    tailnet.ok("POST", "/undo", body).await;
+    assert_eq!(listed(&tailnet, "/node").await, ["builder", "laptop", "phone"]);
+}
+
+#[tokio::test]
 async fn a_policy_whose_tests_would_fail_is_a_conflict() {
     let tailnet = tailnet().await;
     let body = run_script(&tailnet).await;

@@ -143,7 +143,7 @@ impl State {
     }
 
     /// Like [`Self::descendants`], including the deleted entities that still have a row.
-    pub(crate) fn recorded_descendants(&self, entity: &Entity) -> Vec<Entity> {
+    pub fn recorded_descendants(&self, entity: &Entity) -> Vec<Entity> {
         let rows = self.creators.below(entity).into_iter().skip(1);
         rows.filter_map(|row| row.entity.parse().ok()).collect()
     }
@@ -157,7 +157,7 @@ impl State {
     }
 
     /// Like [`Self::leftovers`], including the deleted nodes that can be restored.
-    pub(crate) fn leftovers_with_deleted(&self, user: UserId) -> Vec<Leftover> {
+    pub fn leftovers_with_deleted(&self, user: UserId) -> Vec<Leftover> {
         let is_own = |row: &CreatorRow| {
             let owner = row.entity.parse().ok().and_then(|entity| self.user_of(&entity));
             let has_seen = row.seen_by_id == Some(user.0)
@@ -211,7 +211,10 @@ impl State {
         match entity {
             Entity::ApiKey(id) => self.api_key(*id)?.user_id,
             Entity::AuthKey(id) => self.pre_auth_key(*id).filter(|key| !key.is_tagged())?.user_id,
-            Entity::Node(id) | Entity::Approval(id, _) => self.node(*id)?.user_id,
+            Entity::Node(id) | Entity::Approval(id, _) => match self.node(*id) {
+                Some(node) => node.user_id,
+                None => self.deleted_node(*id)?.row.user_id,
+            },
             Entity::User(_) | Entity::Client(_) | Entity::Webhook(_) | Entity::JoinToken(_) => None,
         }
     }

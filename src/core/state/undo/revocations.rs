@@ -10,6 +10,8 @@ use crate::apply::result::{OpResult, done, forbidden};
 use crate::apply::txn::Txn;
 use crate::apply::work::BYTES_PER_STEP;
 use crate::credentials::creators::parents;
+use crate::rights::caller::require;
+use crate::rights::{Area, Rights};
 use crate::tables::codec::encode;
 use crate::{Entity, Node, State, reason};
 
@@ -58,6 +60,14 @@ impl Txn<'_> {
             return Ok(());
         }
         Err(forbidden(reason::limit_excludes(format!("node {}", node.id), caller.limit_text())))
+    }
+
+    /// Refuses to make the deletion of a node permanent if the caller could not delete that node.
+    pub(crate) fn check_may_revoke_deleted(&self, entity: &Entity) -> Result<(), Refusal> {
+        let Entity::Node(id) = entity else { return Ok(()) };
+        let Some(deleted) = self.state.deleted_node(*id) else { return Ok(()) };
+        require(self.authority(), Rights::write(Area::Devices))?;
+        self.check_node_limit_of_caller(&deleted.row)
     }
 
     /// Makes the deletion of a node or a user permanent, or revokes an approval of a deleted node.

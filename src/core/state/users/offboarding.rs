@@ -38,6 +38,7 @@ impl Txn<'_> {
         entities.retain(|entity| op.with_nodes || entity.is_credential());
         if op.with_nodes && !self.state.journal.rows.is_empty() {
             for entity in self.state.recorded_descendants(&stolen) {
+                self.check_may_revoke_deleted(&entity)?;
                 self.revoke_deleted(&entity);
             }
         }
@@ -89,17 +90,13 @@ impl Txn<'_> {
         for leftover in leftovers {
             let entity = leftover.entity;
             let is_covered = leftover.through.is_some_and(|client| kept.contains(&client));
-            let has_choice = !leftover.is_personal && self.state.is_active(&entity, self.now());
+            let has_choice = !leftover.is_personal && self.state.is_revocable(&entity, self.now());
             let is_named = choices.end.contains(entity.to_string().as_str());
             match is_kept(&choices, &entity, self.state.kind_of_leftover(&entity)) {
                 _ if is_covered && !is_named && !leftover.is_personal => {}
                 Some(true) if has_choice => {
                     self.hand_over(&entity, op.successor_id);
                     kept.insert(entity);
-                }
-                // A deleted node needs no decision, and is revoked without one.
-                Some(true) if self.state.is_restorable(&entity) => {
-                    self.hand_over(&entity, op.successor_id)
                 }
                 None if has_choice => {
                     let reason =

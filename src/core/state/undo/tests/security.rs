@@ -1,6 +1,6 @@
 use super::*;
 use crate::testing::scim::{self, Status};
-use crate::testing::{done_id, refusal};
+use crate::testing::{auth_key, done_id, refusal};
 
 #[test]
 fn a_restore_needs_the_scopes_and_the_tags_of_the_node() {
@@ -145,4 +145,31 @@ fn a_flood_of_policies_does_not_displace_the_version_before_it() {
         assert!(net.state.policy_versions().count() < 25 + count);
         assert!(plan(&net, ADMIN, &changes).state.policy().unwrap().text == "// good 24");
     }
+}
+
+#[test]
+fn off_boarding_the_culprit_first_needs_a_decision_on_the_deleted_nodes_that_they_added() {
+    let mut net = tailnet();
+    net.ok(op::create_user("eve"));
+    net.ok(op::set_role(2, UserRole::Admin));
+    let as_eve = |command: Op| op::with_caller(Credential::UserId(2), command);
+    net.ok(as_eve(auth_key("eve", 1).into()));
+    net.ok(op::register(3, "eve"));
+    net.ok(as_eve(op::delete_node(1)));
+    net.ok(as_eve(op::delete_node(3)));
+    let undecided =
+        v1::OffboardUser { user_id: 2, end: op::owned(&["auth-key"]), ..Default::default() };
+    assert!(refusal(&net.apply(undecided.clone())).1.contains("node:3"));
+    net.ok(v1::OffboardUser { hand_over: op::owned(&["user-node"]), ..undecided });
+    let changes = Vec::from_iter(net.state.journal().map(|change| change.id));
+    assert_eq!(undo(&mut net, ADMIN, &changes).nodes, [NodeId(1), NodeId(3)]);
+}
+
+#[test]
+fn a_key_without_the_devices_scope_cannot_make_deletions_permanent() {
+    let mut net = tailnet();
+    net.ok(op::api_key(2, None, &["auth_keys"]));
+    change_all(&mut net, [op::delete_node(1), op::delete_node(2)]);
+    let revoke = v1::RevokeStolen { credential: "auth-key:1".into(), with_nodes: true };
+    assert_eq!(refusal(&net.apply(op::with_key(2, revoke))).0, v1::RefusalCode::Forbidden);
 }
