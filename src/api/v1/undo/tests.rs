@@ -2,9 +2,13 @@
 
 use std::time::Duration;
 
+use axum::body::{Body, to_bytes};
+use axum::http::Request;
 use hydrascale_config::PolicyMode;
 use serde_json::{Value, json};
+use tower::ServiceExt;
 
+use crate::Access;
 use crate::testing::{TestTailnet, session};
 use crate::tests::permissions::{call, person, start, status};
 use crate::tests::scopes::local_key;
@@ -123,6 +127,22 @@ async fn a_thief_cannot_hide_a_change_by_undoing_earlier_work_of_the_same_key() 
 }
 
 #[tokio::test]
+async fn the_changes_of_a_deleted_oauth_client_are_those_of_all_its_tokens() {
+    let tailnet = tailnet().await;
+    let keys = "/api/v2/tailnet/-/keys";
+    let client = tailnet.ok("POST", keys, json!({"keyType": "client", "scopes": ["all"]})).await;
+    let body = json!({"actor": client["id"], "since": tailnet.control.now()});
+    for request in ["DELETE /api/v2/device/1", "DELETE /api/v2/device/3"] {
+        let token = access_token(&tailnet, &client).await;
+        assert_eq!(status(&tailnet, &token, request).await, 200);
+    }
+    tailnet.ok("DELETE", "/node/2", json!({})).await;
+    tailnet.ok("DELETE", &format!("{keys}/{}", client["id"].as_str().unwrap()), json!({})).await;
+    tailnet.ok("POST", "/undo", body).await;
+    assert_eq!(listed(&tailnet, "/node").await, ["builder", "laptop"]);
+}
+
+#[tokio::test]
 async fn an_undo_and_its_preview_need_the_right_to_make_the_change() {
     let tailnet = tailnet().await;
     tailnet.ok("DELETE", "/node/2", json!({})).await;
@@ -208,6 +228,16 @@ async fn run_script(tailnet: &TestTailnet) -> Value {
     }
     assert_eq!(call(tailnet, &key, "PUT /policy", json!({"policy": "{}"})).await.0, 200);
     undo
+}
+
+async fn access_token(tailnet: &TestTailnet, client: &Value) -> String {
+    let request = Request::post("/api/v2/oauth/token")
+        .header("content-type", "application/x-www-form-urlencoded")
+        .body(Body::from(format!("client_secret={}", client["key"].as_str().unwrap())));
+    let response = tailnet.router(Access::ApiKey).oneshot(request.unwrap()).await.unwrap();
+    let bytes = to_bytes(response.into_body(), 4096).await.unwrap();
+    let body: Value = serde_json::from_slice(&bytes).unwrap();
+    body["access_token"].as_str().unwrap().to_owned()
 }
 
 async fn expect_error(tailnet: &TestTailnet, path: &str, body: Value, code: u16, text: &str) {

@@ -1,3 +1,4 @@
+mod follow_ups;
 mod security;
 
 use hydrascale_machine::{FEATURE_LEVELS, LEVEL_0_2};
@@ -188,9 +189,22 @@ fn nothing_is_recorded_before_the_upgrade_is_finalized() {
 }
 
 #[test]
-fn a_thousand_deletions_and_a_policy_are_undone_by_one_command() {
-    let mut net = tailnet();
-    for id in 3..1003_u64 {
+fn a_thousand_deletions_are_undone_by_one_command_and_more_by_several() {
+    for (count, is_split) in [(1000, false), (3500, true)] {
+        let mut net = tailnet();
+        let commands = plan_undo_of_script(&mut net, count).commands;
+        assert_eq!(commands.len() > 1, is_split);
+        for command in commands {
+            apply_unchecked(&mut net, LEVEL_0_2, op::with_key(ADMIN, command));
+        }
+        assert_eq!(net.state.node_count() as u64, count + 2);
+        assert_eq!(net.state.policy().unwrap().text, "{}");
+    }
+}
+
+/// Adds and deletes `count` nodes, changes the policy, and plans the undo.
+fn plan_undo_of_script(net: &mut Tailnet, count: u64) -> UndoPlan {
+    for id in 3..count + 3 {
         let key = bytes::Bytes::from(id.to_be_bytes().repeat(4));
         let login = v1::RegisterNode {
             machine_key: key.clone(),
@@ -198,15 +212,12 @@ fn a_thousand_deletions_and_a_policy_are_undone_by_one_command() {
             hostinfo_json: format!(r#"{{"Hostname":"host{id}"}}"#).into(),
             ..registration_with(3, 3, proof_of("ann"))
         };
-        apply_unchecked(&mut net, LEVEL_0_2, login.into());
-        apply_unchecked(&mut net, LEVEL_0_2, op::with_key(ADMIN, op::delete_node(id)));
+        apply_unchecked(net, LEVEL_0_2, login.into());
+        apply_unchecked(net, LEVEL_0_2, op::with_key(ADMIN, op::delete_node(id)));
     }
-    apply_unchecked(&mut net, LEVEL_0_2, op::with_key(ADMIN, op::set_policy("{ }")));
+    apply_unchecked(net, LEVEL_0_2, op::with_key(ADMIN, op::set_policy("{ }")));
     let changes = Vec::from_iter(net.state.journal().map(|change| change.id));
-    let [command] = <[v1::Undo; 1]>::try_from(plan(&net, ADMIN, &changes).commands).unwrap();
-    apply_unchecked(&mut net, LEVEL_0_2, op::with_key(ADMIN, command));
-    assert_eq!(net.state.node_count(), 1002);
-    assert_eq!(net.state.policy().unwrap().text, "{}");
+    plan(net, ADMIN, &changes)
 }
 
 fn tailnet() -> Tailnet {

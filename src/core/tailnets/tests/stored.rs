@@ -139,6 +139,33 @@ fn the_quota_needs_the_new_feature_level() {
     cluster.ok(ACME, large_key(1));
 }
 
+#[test]
+fn a_deleted_node_counts_as_stored_bytes_and_its_restore_needs_the_quota_of_nodes() {
+    let mut cluster = with_quota(1 << 30);
+    let key = cluster.ok(ACME, op::api_key(1, None, &[]));
+    cluster.set_quota(Quota::Nodes, 1).unwrap();
+    cluster.ok(ACME, op::report_hostinfo(FIRST_ID, &hostinfo(30_000)));
+    cluster.ok(ACME, op::with_key(key, op::delete_node(FIRST_ID)));
+    assert!(acme(&cluster).stored_bytes() > 30_000);
+
+    let changes = acme(&cluster).deleted_nodes().map(|deleted| deleted.change).collect();
+    let undo = op::with_key(key, v1::Undo { changes, policy_references: None });
+    cluster.log_in(51).unwrap();
+    assert!(cluster.refusal(ACME, undo.clone()).contains("quota"));
+    cluster.set_quota(Quota::Nodes, 2).unwrap();
+    cluster.ok(ACME, undo);
+    assert_eq!(acme(&cluster).node_count(), 2);
+}
+
+#[test]
+fn a_full_undo_journal_does_not_block_a_deletion() {
+    let mut cluster = with_quota(1 << 30);
+    let key = cluster.ok(ACME, op::api_key(1, None, &[]));
+    cluster.set_quota(Quota::StoredBytes, 1).unwrap();
+    cluster.ok(ACME, op::with_key(key, op::delete_node(FIRST_ID)));
+    assert_eq!(acme(&cluster).journal().count(), 0);
+}
+
 fn with_quota(bytes: u64) -> Cluster {
     let mut cluster = with_node();
     cluster.level = LEVEL_0_2;

@@ -1,4 +1,5 @@
 use super::*;
+use crate::lock::testing as lock;
 use crate::testing::scim::{self, Status};
 use crate::testing::{auth_key, done_id, refusal};
 
@@ -172,4 +173,27 @@ fn a_key_without_the_devices_scope_cannot_make_deletions_permanent() {
     change_all(&mut net, [op::delete_node(1), op::delete_node(2)]);
     let revoke = v1::RevokeStolen { credential: "auth-key:1".into(), with_nodes: true };
     assert_eq!(refusal(&net.apply(op::with_key(2, revoke))).0, v1::RefusalCode::Forbidden);
+}
+
+#[test]
+fn a_restored_node_keeps_its_signature_only_if_the_lock_still_trusts_the_signer() {
+    for is_signer_removed in [false, true] {
+        let mut net = tailnet();
+        let first = lock::genesis(&[1, 2], [7; 32]);
+        net.ok(v1::BeginLock { node_id: 1, genesis: first.bytes().clone() });
+        let sign =
+            |id: u8| lock::direct(id, node(&net, id.into()).node_key, 10 + id).bytes().clone();
+        let signatures = vec![sign(1), sign(2)];
+        net.ok(v1::SignNodes { signatures });
+        net.ok(v1::EnableLock { genesis_hash: first.hash().0.to_vec().into() });
+        let changes = change(&mut net, op::delete_node(2));
+        if is_signer_removed {
+            net.ok(v1::UpdateLock {
+                may_fork: false,
+                updates: vec![lock::remove(&first, 2, &[1]).bytes().clone()],
+            });
+        }
+        undo(&mut net, ADMIN, &changes);
+        assert_eq!(net.state.lock.locks_out(&node(&net, 2)), is_signer_removed);
+    }
 }
