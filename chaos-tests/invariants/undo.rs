@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{FieldKind, Undo};
 use hydrascale_state::{Entity, Node};
 use hydrascale_types::{NodeId, UserId};
 
@@ -20,8 +21,9 @@ impl DeletedNodes {
     /// Checks an accepted operation.
     pub(crate) fn observe(&mut self, operation: &Operation<'_>, found: &mut Vec<Violation>) {
         let Operation { op, before, after, .. } = operation;
-        if matches!(op, Op::Undo(_)) {
+        if let Op::Undo(undo) = op {
             self.check_undo(operation, found);
+            self.check_admissions(operation, undo, found);
         }
         if matches!(op, Op::DeleteNode(_) | Op::PruneNodes(_) | Op::Undo(_)) {
             let is_deleted = |id: NodeId| after.node(id).is_none() || after.awaits_deletion(id);
@@ -29,6 +31,26 @@ impl DeletedNodes {
             self.0.extend(deleted.map(|node| (node.id, Arc::clone(node))));
         }
         self.0.retain(|_, node| !is_revoked(operation, node));
+    }
+
+    /// An undo renews no expired key, and approves a node only by reverting a change of approval.
+    fn check_admissions(&self, operation: &Operation<'_>, undo: &Undo, found: &mut Vec<Violation>) {
+        let Operation { before, after, now, .. } = operation;
+        for new in after.nodes() {
+            let id = new.id;
+            let known = before.node(id).or_else(|| self.0.get(&id));
+            let Some(old) = known.filter(|old| !old.is_pending) else { continue };
+            let is_renewed = old.is_expired(*now) && !new.is_expired(*now);
+            require!(found, Revocation, !is_renewed, "an undo has renewed the key of node {id}");
+            if old.awaits_approval && !new.awaits_approval {
+                let mut reverted = before.journal().filter(|row| undo.changes.contains(&row.id));
+                let is_requested = reverted.any(|row| {
+                    row.kind() == FieldKind::Setting
+                        || row.kind() == FieldKind::NodeApproval && row.object_id == id.0
+                });
+                require!(found, Revocation, is_requested, "an undo has approved node {id}");
+            }
+        }
     }
 
     fn check_undo(&self, operation: &Operation<'_>, found: &mut Vec<Violation>) {
