@@ -78,7 +78,11 @@ fn check(plan: &Plan, skip_conflicts: bool) -> ApiResult<()> {
     let UndoResponse { conflicts, permanent, .. } = &plan.response;
     let is_empty = plan.commands.is_empty();
     if is_empty && plan.lacks_rights {
-        return Err(refusal(ErrorKind::Forbidden, "you may not undo this", conflicts));
+        return Err(refusal(
+            ErrorKind::Forbidden,
+            "you do not have permission to undo this",
+            conflicts,
+        ));
     }
     if is_empty && conflicts.is_empty() {
         return Err(refusal(ErrorKind::Conflict, "there is nothing that can be undone", permanent));

@@ -84,13 +84,13 @@ fn reason(entry: &AuditEntry) -> &'static str {
     match entry.action.split_once('.').unwrap_or_default() {
         _ if entry.refusal.is_some() => "the request was refused, and changed nothing",
         _ if entry.actor.starts_with("scim:") => {
-            "the identity provider decides this: change it there"
+            "this change came from the identity provider: revert it there"
         }
         (
             "apikey" | "preauthkey" | "key" | "client" | "credential" | "join_token" | "session"
             | "webhook",
             _,
-        ) => "an undo leaves credentials and webhooks as they are: revoke or replace them yourself",
+        ) => "an undo does not change credentials or webhooks: revoke or replace them yourself",
         ("user", "suspend" | "restore") => {
             "only `users suspend` and `users restore` change a suspension"
         }
@@ -100,14 +100,14 @@ fn reason(entry: &AuditEntry) -> &'static str {
             "an undo does not renew a key: log the node in again, or use `nodes expire`"
         }
         ("node", "delete") => {
-            "the node is back, or it was stolen, ephemeral, removed by its owner or deleted too long ago"
+            "the node is already restored, or was stolen, revoked, ephemeral, removed by its owner or deleted too long ago"
         }
         ("user", "delete") => {
-            "the user is back, or was suspended, off-boarded or deleted too long ago"
+            "the user is already restored, or was suspended, off-boarded or deleted too long ago"
         }
         ("access", _) => "temporary access is changed only by the `access` commands",
         (_, "undo" | "undelete") => {
-            "it is already undone, or it has corrected the same actor's changes"
+            "it is already undone, or it only reverted this actor's own changes"
         }
         (
             "node" | "user" | "policy" | "dns" | "service" | "settings" | "access_group"

@@ -189,9 +189,9 @@ impl<'a> Planner<'a> {
 
 fn check_quotas(before: &State, after: &State) -> Result<(), Refusal> {
     for (quota, name, _) in QUOTAS {
-        if let Some(max) = before.quota(quota)
-// Edits, such as those of the policy, can exceed this quota.
-&& (quota != Quota::StoredBytes || after.node_count() > before.node_count())
+        // Edits, such as those of the policy, can exceed `stored_bytes`.
+        let applies = quota != Quota::StoredBytes || after.node_count() > before.node_count();
+        if let Some(max) = before.quota(quota).filter(|_| applies)
             && after.usage(quota) > before.usage(quota).max(Some(max))
         {
             return Err(conflict(reason::quota_exceeded(name, max)));
