@@ -86,8 +86,11 @@ impl Outcome {
         }
         let (changes, more_changes) = changes::readable(call, &self.records);
         let response = (needed.is_some() && !is_hidden).then_some(body);
-        // The changed fields are left out, because they have times and random IDs.
-        let covered = json!([effects.fingerprint, response]).to_string();
+        // Effects name settings without their values. Other fields can have times and random IDs.
+        let settings =
+            changes.iter().filter(|change| change.object == "tailnet" && !change.before.is_empty());
+        let replaced = Vec::from_iter(settings.map(|change| [&change.field, &change.before]));
+        let covered = json!([effects.fingerprint, replaced, response]).to_string();
         let fingerprint = blake3::hash(covered.as_bytes()).to_string();
         DryRun { effects, changes, more_changes, notes, fingerprint, response }
     }

@@ -175,6 +175,19 @@ async fn other_nameservers_for_all_nodes_are_risky() {
     assert_eq!(preview["effects"]["risks"][0]["code"], "dns", "{preview}");
 }
 
+#[tokio::test]
+async fn the_fingerprint_covers_the_setting_that_would_be_overwritten() {
+    let tailnet = office().await;
+    let mut fingerprints = Vec::new();
+    for current in ["192.0.2.1", "192.0.2.2"] {
+        tailnet.ok("POST", "/api/v2/tailnet/-/dns/nameservers", json!({"dns": [current]})).await;
+        let path = "/api/v2/dry-run/tailnet/-/dns/nameservers";
+        let preview = tailnet.ok("POST", path, json!({"dns": ["192.0.2.53"]})).await;
+        fingerprints.push(preview["fingerprint"].clone());
+    }
+    assert_ne!(fingerprints[0], fingerprints[1]);
+}
+
 /// Returns a tailnet with a laptop that advertises a part of the router's subnet, and a database.
 async fn office() -> TestTailnet {
     let mut tailnet = TestTailnet::new().await;
