@@ -54,6 +54,8 @@ pub enum Limit {
     ReservedNames,
     /// `BACKUP_BYTES_MAX` or `STAGED_BYTES_MAX` of the restore of a tailnet
     RestoreBytes,
+    /// Work of the comparison or the follow-up jobs of a dry run
+    DryRunWork,
     /// `READS_MAX` or `FIRST_READS_MAX`; the read is only delayed
     Reads,
     /// `LOOKUPS_MAX` of an HTTP client; the lookup is only delayed

@@ -75,6 +75,9 @@ impl Outcome {
             let text = "The change causes more follow-up work than a dry run can show.".to_owned();
             effects.risks.push(Risk { code: "incomplete".to_owned(), text });
         }
+        if effects.incomplete {
+            call.count_incomplete_dry_run();
+        }
         let needed = call.route().dry_run_response;
         let is_hidden = needed.is_some_and(|rights| !call.caller().rights().covers(rights));
         effects.filtered |= is_hidden;
