@@ -10,6 +10,7 @@ mod potential;
 mod reader;
 mod risks;
 mod side;
+mod ssh;
 #[cfg(test)]
 mod tests;
 mod text;

@@ -6,7 +6,6 @@ use hydrascale_policy::inbound::Services;
 use hydrascale_policy::{Holder, Opening};
 use hydrascale_state::rights::{Area, Rights};
 
-use super::Risk;
 use super::access::{Direction, Group, Row};
 use super::cohorts::{Cohort, CohortNo};
 use super::hosts::HostEvent;
@@ -14,6 +13,7 @@ use super::nodes::NodeEvent;
 use super::parts::Part;
 use super::potential::{Cause, Offer};
 use super::view::View;
+use super::{Risk, ssh};
 
 /// Maximum number of nodes that a routine change disconnects: the devices of one person.
 const ROUTINE_NODES_MAX: usize = 5;
@@ -63,6 +63,7 @@ impl View<'_> {
                 "dns",
                 self.changes_resolvers().then(|| "most nodes get other DNS resolvers".to_owned()),
             ),
+            ("weaker_ssh", summary(self.weakened_ssh().iter(), String::clone)),
             ("wide_gain", self.wide_change(Direction::Gained, changes_policy)),
             ("wide_loss", self.wide_change(Direction::Lost, changes_policy)),
             ("potential", summary(offers, |offer| reader.potential(offer, cohorts).text)),
@@ -87,6 +88,10 @@ impl View<'_> {
             !held.covers(Rights::of_role(user.role))
         });
         promoted.map(|user| self.reader.user_name(user.id)).collect()
+    }
+
+    pub(super) fn weakened_ssh(&self) -> Vec<String> {
+        if self.reader.reads(Area::Policy) { ssh::weakened(&self.all.inputs) } else { Vec::new() }
     }
 
     fn changes_resolvers(&self) -> bool {

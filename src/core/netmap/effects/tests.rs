@@ -96,6 +96,26 @@ fn a_promotion_is_risky_and_a_demotion_is_not() {
 }
 
 #[test]
+fn fewer_checks_or_recordings_of_ssh_sessions_are_risky() {
+    let rule = |period: &str, recorder: Value| {
+        json!([{
+            "action": "check", "src": ["alice@"], "dst": ["tag:db"], "users": ["root"],
+            "checkPeriod": period, "recorder": recorder,
+        }])
+    };
+    for (new, expected) in [
+        (rule("100h", json!(["tag:prod"])), true),
+        (rule("1h", json!([])), true),
+        (rule("always", json!(["tag:prod"])), false),
+    ] {
+        let mut net = tailnet();
+        edit(&mut net, "/ssh", rule("1h", json!(["tag:prod"])));
+        let effects = effects_of(net, |net| edit(net, "/ssh", new));
+        assert_eq!(risks(&effects).contains(&"weaker_ssh"), expected, "{effects:#?}");
+    }
+}
+
+#[test]
 fn routine_changes_have_effects_but_no_risk() {
     let changes: [fn(&mut Tailnet); 6] = [
         |net| net.rename(DESK, "tower"),

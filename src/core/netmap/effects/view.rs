@@ -149,7 +149,12 @@ impl<'a> View<'a> {
         let steady = self.parts.iter().filter(|(part, _)| **part != Part::Routes);
         let parts = steady.map(|(part, _)| json!(part.to_string()));
         let entries = rows.chain(offers).chain(hosts).chain(nodes).chain(parts);
-        let flags = json!([self.is_incomplete(), self.opens_tailnet(), self.promoted_users()]);
+        let flags = json!([
+            self.is_incomplete(),
+            self.opens_tailnet(),
+            self.promoted_users(),
+            self.weakened_ssh()
+        ]);
         let hashes = entries.chain([flags]).map(|entry| hash(&entry.to_string()));
         format!("{:016x}", hashes.fold(0, u64::wrapping_add))
     }
