@@ -122,6 +122,10 @@ fn representative(host: Host, state: &State) -> Host {
 
 /// Returns the connections that a line of a preview stands for.
 fn expand(flow: &Flow, state: &State, targets: &[IpAddr]) -> Vec<Connection> {
+    // Pairs of subnets are not among the probed connections.
+    if flow.from.nodes.is_empty() && flow.to.nodes.is_empty() {
+        return Vec::new();
+    }
     let texts = flow.services.texts();
     let probes = Vec::from_iter(PROBES.into_iter().filter(|probe| match *probe {
         Probe::Port(protocol, port) => flow.services.allows(protocol, port),

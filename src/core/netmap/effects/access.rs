@@ -88,11 +88,12 @@ impl AccessDiff {
 }
 
 impl Row {
-    /// Fills the empty end. A single node at one end is not listed at the other.
+    /// Fills the empty end, if any. A single node at one end is not listed at the other.
     fn with(mut self, numbers: Vec<CohortNo>, cohorts: &Cohorts) -> Self {
-        match self.to.networks.is_empty() {
-            true => self.to.cohorts = numbers,
-            false => self.from.cohorts = numbers,
+        if self.to.networks.is_empty() {
+            self.to.cohorts = numbers;
+        } else if self.from.networks.is_empty() {
+            self.from.cohorts = numbers;
         }
         let only = cohorts.single(&self.to.cohorts);
         self.from.cohorts.retain(|number| Some(*number) != only);

@@ -116,6 +116,15 @@ fn fewer_checks_or_recordings_of_ssh_sessions_are_risky() {
 }
 
 #[test]
+fn wide_access_between_two_subnets_is_risky() {
+    let mut net = tailnet();
+    route(&mut net, DB, "10.0.0.0/24");
+    let effects = effects_of(net, |net| edit(net, "/grants/3", grant("10.0.0.0/24", OFFICE, "*")));
+    assert_has(&effects, "10.0.0.0/24 -> 192.168.0.0/16: all ports");
+    assert!(risks(&effects).contains(&"wide_gain"), "{effects:#?}");
+}
+
+#[test]
 fn routine_changes_have_effects_but_no_risk() {
     let changes: [fn(&mut Tailnet); 6] = [
         |net| net.rename(DESK, "tower"),

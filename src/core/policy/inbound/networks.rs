@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hydrascale_types::Meter;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
-use super::{ENTRY_STEPS, End, Services};
+use super::{ENTRY_STEPS, End, Inbound, Services};
 use crate::engine::Engine;
 use crate::explain::access::region::Set;
 use crate::filter::source_sets::parse;
@@ -62,6 +62,46 @@ impl Networks {
         meter.add(by_addresses.len() * engine.plan.services.len());
         let all = by_addresses.into_iter();
         all.map(|(addresses, open)| (names(&addresses, engine), Services::union_of(open))).collect()
+    }
+}
+
+impl Inbound {
+    /// Returns the access from the `remote` to the `local` subnets that a router admits and `other`
+    /// does not: sources, destinations and services.
+    pub fn forwarded_beyond(
+        &self,
+        other: &Self,
+        remote: &BTreeSet<IpNet>,
+        local: &BTreeSet<IpNet>,
+        engine: &Engine,
+        meter: &Meter,
+    ) -> Vec<([Vec<String>; 2], Services)> {
+        let [sources, destinations] = [remote, local].map(routed);
+        let mut found = Vec::new();
+        for open in self.admissions.iter().take_while(|_| !meter.is_exceeded()) {
+            meter.add(remote.len() + local.len());
+            let mut from = open.from.subnets.intersection(&sources);
+            let to = open.to.intersection(&destinations);
+            if from.is_empty() || to.is_empty() {
+                continue;
+            }
+            let (mut wanted, mut known) = (Networks::default(), Networks::default());
+            for old in &other.admissions {
+                meter.add(from.ranges().len() + to.ranges().len() + open.services.ranges());
+                if old.to.covers(&to) && open.services.beyond(&old.services).is_none() {
+                    from = from.minus(&old.from.subnets);
+                } else if old.from.subnets.covers(&from) {
+                    known.add(&old.services, old.to.intersection(&to), meter);
+                }
+            }
+            if !from.is_empty() {
+                wanted.add(&open.services, to, meter);
+                for (networks, services) in wanted.without(&known, engine, meter) {
+                    found.push(([from.texts(), networks], services));
+                }
+            }
+        }
+        found
     }
 }
 

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use hydrascale_policy::explain::Owners;
 use hydrascale_policy::inbound::{Inbound, InboundReader, Matches, Networks, Services};
 use hydrascale_types::{Meter, NodeId};
+use ipnet::IpNet;
 
 use super::{Direction, Group, Row};
 use crate::effects::cohorts::{Cohort, CohortNo, Cohorts};
@@ -94,6 +95,10 @@ impl<'a> Scan<'a> {
         let probe = Probe { sides: self.sides, id, peers, inbound, meter, known: BTreeMap::new() };
         rows.extend(self.rows_from_nodes(cohort, sources, probe));
         rows.extend(self.rows_from_subnets(id, inbound, &routes));
+        if !destination.has_same_filter && self.sides.iter().all(|side| side.carriers.contains(&id))
+        {
+            rows.extend(self.rows_between_subnets(id, inbound, &routes));
+        }
         parts.extend((routes[0].subnets != routes[1].subnets).then_some(Part::Routes));
         (rows, parts)
     }
@@ -169,6 +174,46 @@ impl<'a> Scan<'a> {
             let replies = routes[side].subnets.values().flatten().copied();
             inbound[side].subnet_sources(replies, self.sides[side].addresses(id), self.meter)
         }))
+    }
+
+    /// Compares what a router forwards between the subnets that have a router in both states.
+    fn rows_between_subnets(
+        &self,
+        id: NodeId,
+        inbound: &[Inbound; 2],
+        routes: &[Routes; 2],
+    ) -> Vec<Row> {
+        let of_peers = routes
+            .each_ref()
+            .map(|all| BTreeSet::from_iter(all.subnets.values().flatten().copied()));
+        let own = self.sides.each_ref().map(|side| {
+            BTreeSet::from_iter(
+                side.input.state.node(id).into_iter().flat_map(|node| node.active_routes()),
+            )
+        });
+        let mut local = &own[0] & &own[1];
+        local.retain(|route| route.prefix_len() > 0);
+        let is_routed = |route: &IpNet| {
+            route.prefix_len() > 0
+                && self.sides.iter().all(|side| side.input.state.primary_router(*route).is_some())
+        };
+        let mut rows = Vec::new();
+        for (direction, side) in [(Direction::Gained, 1), (Direction::Lost, 0)] {
+            let remote =
+                BTreeSet::from_iter(of_peers[side].difference(&local).copied().filter(is_routed));
+            let engine = &self.sides[side].input.engine;
+            for (ends, services) in inbound[side].forwarded_beyond(
+                &inbound[1 - side],
+                &remote,
+                &local,
+                engine,
+                self.meter,
+            ) {
+                let [from, to] = ends.map(|networks| Group { networks, ..Group::default() });
+                rows.push(Row { direction, from, to, services, owners: Owners::Any });
+            }
+        }
+        rows
     }
 
     /// Compares what a cohort reaches through all its peers together, so that another router for the
