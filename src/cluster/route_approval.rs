@@ -231,8 +231,13 @@ fn reverted_routes(state: &State, permissions: &Permissions, node: &Node) -> Vec
         .policy()
         .filter(|policy| policy.restores.is_some() && policy.version != node.routes_set_under);
     let Some(policy) = rollback else { return Vec::new() };
-    let outdated = permissions.outdated_approvals(state, node).into_iter();
+    // An administrator's choice under the restored version overrides that version again.
+    let outdated = match state.is_rolled_back_to(node.routes_set_under) {
+        true => Vec::from_iter(node.auto_approved.clone()),
+        false => permissions.outdated_approvals(state, node),
+    };
     outdated
+        .into_iter()
         .filter(|(_, version)| policy.reverts(*version))
         .map(|(route, _)| route.to_string())
         .collect()

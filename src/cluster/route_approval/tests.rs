@@ -190,3 +190,22 @@ async fn a_rollback_withdraws_only_what_the_reverted_policy_approved() {
         entries.filter(|entry| entry.actor == "policy").map(|entry| entry.action.as_str());
     assert_eq!(Vec::from_iter(actions), ["node.approve_routes", "node.withdraw_routes"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_rollback_does_not_approve_a_route_that_an_administrator_had_withdrawn() {
+    let mut approver = Approver::new().await;
+    approver.cluster.finalize_upgrade().await.unwrap();
+    approver.policy(POLICY).await;
+    let laptop = approver.router(1, r#"["10.1.0.0/24"]"#).await;
+    approver.set_routes(laptop, &[]).await;
+    approver.policy(&format!("{POLICY} // edited")).await;
+    approver.wait_for(laptop, &["10.1.0.0/24"]).await;
+
+    let rollback =
+        pb::SetPolicy { text: POLICY.to_owned(), restores: Some(1), ..Default::default() };
+    approver.cluster.ok(rollback).await;
+    approver.wait_for(laptop, &[]).await;
+    let other = approver.router(2, r#"["10.2.0.0/24"]"#).await;
+    approver.wait_for(other, &["10.2.0.0/24"]).await;
+    assert!(approver.approved(laptop).is_empty());
+}

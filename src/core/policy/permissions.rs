@@ -206,7 +206,7 @@ impl Permissions {
     /// approves, sorted. Returns none if an administrator has set the node's routes under this
     /// version of the policy, or if the node is an ingress of Funnel, which cannot route.
     pub fn open_routes(&self, state: &State, node: &Node) -> Vec<IpNet> {
-        if node.routes_set_under == self.version {
+        if node.routes_set_under == self.version || state.is_rolled_back_to(node.routes_set_under) {
             return Vec::new();
         }
         let advertised = &node.hostinfo.routable_ips;

@@ -27,6 +27,17 @@ pub struct PolicyVersion {
     pub restores: Option<u64>,
 }
 
+impl crate::State {
+    /// Returns true if the policy in force is a rollback to `version`, directly or through other rollbacks.
+    pub fn is_rolled_back_to(&self, version: u64) -> bool {
+        let restored_by = |newer: &u64| {
+            self.policy_version(*newer)?.restores.filter(|older| (1..*newer).contains(older))
+        };
+        std::iter::successors(restored_by(&self.current_policy_version()), restored_by)
+            .any(|restored| restored == version)
+    }
+}
+
 impl PolicyVersion {
     /// Returns true if this version is a rollback that takes back `version`.
     pub fn reverts(&self, version: u64) -> bool {
