@@ -19,7 +19,7 @@ pub(crate) fn check(operation: &Operation<'_>, found: &mut Vec<Violation>) {
             Unique,
             new.given_name != "localhost"
                 || keeps_label
-                || matches!(operation.op, Op::ImportRows(_)),
+                || matches!(operation.op, Op::ImportRows(_) | Op::Undo(_)),
             "node {id} got the reserved label localhost"
         );
         require!(

@@ -38,6 +38,11 @@ pub(super) fn save(state: &State, id: NodeId) -> Option<SavedNode> {
         lock: lock.and_then(|row| row.lock),
         report: state.services.report(id).cloned(),
         decisions: decisions.collect(),
+        had_reserved_name: state.reserved_because(&node.given_name).is_some(),
+        newest_of_device: state
+            .nodes_by_machine(node.machine_key)
+            .map(|other| other.id.0)
+            .fold(id.0, u64::max),
     })
 }
 
@@ -50,8 +55,8 @@ impl Txn<'_> {
         let id = node.id;
         self.check_node_limit_of_caller(&node)?;
         require(self.authority(), rights_to_create(&self.state, &node))?;
-        self.check_returning_owner(&node)?;
-        self.give_former_names(&node)?;
+        self.check_returning_owner(&node, NodeId(saved.newest_of_device))?;
+        self.give_former_names(&node, saved.had_reserved_name)?;
         if node.expired_on_request {
             node.expires_at = node.expires_at.min(Some(self.now()));
         }
@@ -73,7 +78,7 @@ impl Txn<'_> {
         Ok(())
     }
 
-    fn check_returning_owner(&self, node: &Node) -> Result<(), Refusal> {
+    fn check_returning_owner(&self, node: &Node, newest: NodeId) -> Result<(), Refusal> {
         node.user_id.map_or(Ok(()), |user| self.refuse_absent_user(user))?;
         self.refuse_retired_tags(node.tags.iter())?;
         let key = node.pre_auth_key_id.and_then(|id| self.state.pre_auth_key(id));
@@ -81,7 +86,7 @@ impl Txn<'_> {
         // A device has one node of each user. A later login with or after tags replaces any node.
         let successor = self.state.nodes_by_machine(node.machine_key).find(|other| {
             other.user_id == node.user_id
-                || other.id > node.id && (other.is_tagged() || node.is_tagged())
+                || other.id > newest && (other.is_tagged() || node.is_tagged())
         });
         if let Some(other) = successor.or_else(|| self.state.node_by_node_key(&node.node_key)) {
             return Err(conflict(reason::undo_device_registered(other.id)));
@@ -105,12 +110,14 @@ impl Txn<'_> {
         Ok(())
     }
 
-    fn give_former_names(&mut self, node: &Node) -> Result<(), Refusal> {
+    fn give_former_names(&mut self, node: &Node, was_reserved: bool) -> Result<(), Refusal> {
         let holder = self.state.holder_of(node);
         if let Some(other) = self.state.node_by_given_name(&node.given_name) {
             return Err(conflict(reason::undo_name_taken(&node.given_name, other.id)));
         }
-        self.refuse_reserved(&node.given_name)?;
+        if !was_reserved || self.state.services.get(&format!("svc:{}", node.given_name)).is_some() {
+            self.refuse_reserved(&node.given_name)?;
+        }
         self.give(&Name::Host(node.given_name.clone()), &holder)?;
         for address in addresses(node) {
             if let Some(other) = self.state.node_by_ip(address) {

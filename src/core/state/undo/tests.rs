@@ -30,6 +30,17 @@ fn a_deleted_user_and_their_nodes_return_as_they_were_without_keys() {
 }
 
 #[test]
+fn a_reserved_name_blocks_a_restore_only_if_it_was_reserved_after_the_deletion() {
+    let mut net = tailnet();
+    let reserve =
+        |labels: &[&str]| v1::ReserveNames { labels: op::owned(labels), ..Default::default() };
+    net.ok(reserve(&["host1"]));
+    let changes = change_all(&mut net, [op::delete_node(1), op::delete_node(2)]);
+    net.ok(reserve(&["host1", "host2"]));
+    assert_eq!(undo(&mut net, ADMIN, &changes).nodes, [NodeId(1)]);
+}
+
+#[test]
 fn each_edit_is_reverted_and_its_undo_can_be_undone() {
     let magic_dns = v1::DnsOverrides { magic_dns: Some(false), ..Default::default() };
     for edit in [
