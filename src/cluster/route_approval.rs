@@ -227,9 +227,7 @@ fn due_approval(
 
 /// Returns the routes of a node whose automatic approval the policy in force has rolled back.
 fn reverted_routes(state: &State, permissions: &Permissions, node: &Node) -> Vec<String> {
-    let rollback = state
-        .policy()
-        .filter(|policy| policy.restores.is_some() && policy.version != node.routes_set_under);
+    let rollback = state.policy().filter(|policy| policy.restores.is_some());
     let Some(policy) = rollback else { return Vec::new() };
     // An administrator's choice under the restored version overrides that version again.
     let outdated = match state.is_rolled_back_to(node.routes_set_under) {

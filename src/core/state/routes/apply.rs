@@ -72,7 +72,8 @@ impl Txn<'_> {
         if op.policy_version != self.state.current_policy_version() {
             return Err(outdated(reason::routes_policy_changed(node.id)));
         }
-        if node.routes_set_under == op.policy_version {
+        let only_withdraws = op.routes.is_empty() && !op.withdrawn.is_empty();
+        if node.routes_set_under == op.policy_version && !only_withdraws {
             return Err(outdated(reason::routes_set_by_administrator(node.id)));
         }
         if (node.user_id.map(|id| id.0), &node.tags) != (op.user_id, &op.tags) {

@@ -151,6 +151,16 @@ impl Txn<'_> {
     }
 
     pub(super) fn restore_owner(&mut self, id: NodeId, owner: NodeRow) -> Result<(), Refusal> {
+        self.set_owner(id, owner)?;
+        // After any other change of the owner, the policy approves withdrawn routes again.
+        let node = self.existing_node(id)?;
+        if node.withdrawn_routes.iter().any(|route| node.hostinfo.advertises(route)) {
+            self.put_node(Node { routes_set_under: self.state.current_policy_version(), ..node });
+        }
+        Ok(())
+    }
+
+    fn set_owner(&mut self, id: NodeId, owner: NodeRow) -> Result<(), Refusal> {
         let mut node = self.existing_node(id)?;
         // Another owner would end the suspension of the node.
         self.check_not_suspended(node.user_id)?;

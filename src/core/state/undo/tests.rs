@@ -153,6 +153,7 @@ fn undoing_a_tag_withdraws_the_routes_approved_for_it_and_brings_the_expiry_back
         node_id: 1,
         routes: op::owned(&["10.0.0.0/24"]),
         policy_version: 1,
+        revertible: true,
         tags: op::owned(&["tag:router"]),
         ..Default::default()
     });
