@@ -39,6 +39,17 @@ impl AddressScope {
         }
     }
 
+    /// Returns the default route of a family if the scope has nothing but addresses of that family.
+    pub(crate) fn only_family(&self) -> Option<IpNet> {
+        let ranges = [self.addresses.ranges().next()?, self.addresses.ranges().last()?];
+        match ranges.map(|range| range.ends().0.is_ipv4()) {
+            _ if !self.nodes.is_empty() => None,
+            [true, true] => Some(IpNet::V4(Ipv4Net::default())),
+            [false, false] => Some(IpNet::V6(Ipv6Net::default())),
+            _ => None,
+        }
+    }
+
     /// Returns the nodes that are named, or have an address that is.
     pub(crate) fn matched_nodes(&self, table: &NodeTable) -> NodeSet {
         let mut matched = table.with_address_in(&self.addresses);

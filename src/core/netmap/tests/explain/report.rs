@@ -113,7 +113,7 @@ impl Target<'_> {
         let input = net.netmap_input();
         let rules = Vec::from_iter(self.receivers.iter().flat_map(|node| input.filter(node.id)));
         let admits = |src: IpAddr| {
-            let mut all = self.addresses.iter();
+            let mut all = self.addresses.iter().filter(|dst| dst.is_ipv4() == src.is_ipv4());
             all.any(|dst| rules.iter().any(|rule| matches(rule, src, *dst, protocol, port)))
         };
         sources(net, &self.name, admits)

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hydrascale_state::State;
+use ipnet::IpNet;
 
 use super::Gap;
 use crate::engine::Engine;
@@ -112,7 +113,7 @@ impl<'a> Ends<'a> {
         src: &[LocatedSelector],
         dst: impl IntoIterator<Item = &'s LocatedSelector>,
     ) -> Result<(), Gap> {
-        match (self.is_ipv4(src), self.is_ipv4(dst)) {
+        match (self.only_family(src), self.only_family(dst)) {
             (Some(src), Some(dst)) if src != dst => {
                 Err(Gap::permanent("one end has only IPv4 addresses, and the other only IPv6"))
             }
@@ -121,12 +122,13 @@ impl<'a> Ends<'a> {
     }
 
     /// Returns `None` unless all entries are addresses of one family.
-    fn is_ipv4<'s>(&mut self, list: impl IntoIterator<Item = &'s LocatedSelector>) -> Option<bool> {
+    fn only_family<'s>(
+        &mut self,
+        list: impl IntoIterator<Item = &'s LocatedSelector>,
+    ) -> Option<IpNet> {
         let mut families = BTreeSet::new();
         for located in list {
-            let scope = self.resolver.resolve(&located.selector);
-            let ranges = [scope.addresses.ranges().next()?, scope.addresses.ranges().last()?];
-            families.extend(ranges.map(|range| range.ends().0.is_ipv4()));
+            families.insert(self.resolver.resolve(&located.selector).only_family()?);
         }
         families.first().copied().filter(|_| families.len() == 1)
     }

@@ -87,6 +87,27 @@ impl<'a> HostResolver<'a> {
         for_permit(permit, hosts)
     }
 
+    /// Returns the hosts of a source and those of `opened` that share an address family.
+    pub(super) fn connected(
+        &mut self,
+        permit: &Permit<'a>,
+        source: TermNo,
+        opened: &Arc<Hosts>,
+    ) -> [Arc<Hosts>; 2] {
+        let ends = [self.source(permit, source), Arc::clone(opened)];
+        let family_of = |term: TermNo| self.engine.terms.resolved(term)?.scope.only_family();
+        let family = match (family_of(source), permit.destination.term.and_then(family_of)) {
+            (None, None) => return ends,
+            (Some(from), Some(to)) if from != to => return [Arc::default(), Arc::default()],
+            (Some(only), _) | (None, Some(only)) => AddressSet::of([only]),
+        };
+        ends.map(|hosts| {
+            self.steps.add(hosts.nodes.words().len() + hosts.addresses.ranges().len());
+            let addresses = hosts.addresses.intersection(&family);
+            Arc::new(Hosts { nodes: hosts.nodes.clone(), addresses })
+        })
+    }
+
     /// Returns every host that a rule can open.
     pub(super) fn all(&self) -> Hosts {
         let scope = AddressScope {

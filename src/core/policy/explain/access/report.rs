@@ -81,8 +81,8 @@ fn report(
     let mut rows = Rows::new(engine, state, selection, &wanted.nodes, &steps);
     for selected in &permits {
         for term in &selected.sources {
-            let sources = resolver.source(&selected.permit, *term);
-            rows.add(selected, *term, &holders.of_source(*term, &sources))?;
+            let [sources, reached] = resolver.connected(&selected.permit, *term, &selected.hosts);
+            rows.add(selected, *term, &reached, &holders.of_source(*term, &sources))?;
         }
     }
     steps.charge(0, REPORT)?;

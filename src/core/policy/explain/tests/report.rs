@@ -1,6 +1,6 @@
 //! Access reports. The package `netmap` compares them with packet filters and SSH policies.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::*;
 
@@ -91,6 +91,21 @@ fn a_report_is_complete_or_refused() {
     let policy = json!({"hosts": {long_name: "10.1.2.3"}, "grants": vec![grant; 100]});
     let refused = access_report(&engine(&net, &policy.to_string()), &net.state, &to("*"), net.now);
     assert!(matches!(refused, Err(ReportError::TooLarge(_))));
+}
+
+#[test]
+fn an_ipv4_source_is_not_listed_for_an_ipv6_destination() {
+    let mut net = tailnet();
+    add_routes(&mut net, NodeId(6), &["10.1.0.0/16", "fd00::/64"]);
+    let grants =
+        json!([{"src": ["100.64.0.1"], "dst": ["fd00::/64", "10.1.0.0/16", "*"], "ip": ["5"]}]);
+    assert_eq!(rows_with(&net, &grants, "fd00::1"), []);
+    assert_ne!(rows_with(&net, &grants, "10.1.0.1"), []);
+}
+
+fn rows_with(net: &Tailnet, grants: &Value, destination: &str) -> Vec<ReportRow> {
+    let policy = json!({"grants": grants}).to_string();
+    access_report(&engine(net, &policy), &net.state, &to(destination), net.now).unwrap().rows
 }
 
 fn start() -> Tailnet {

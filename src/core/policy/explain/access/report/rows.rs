@@ -10,7 +10,7 @@ use ipnet::IpNet;
 
 use super::super::list::HostsReport;
 use super::super::permits::{Permit, Spellings, named_term};
-use super::super::region::{Hosts, Owners};
+use super::super::region::{Hosts, Owners, Set as _};
 use super::holders::{Holder, Membership};
 use super::selection::Selection;
 use super::{HolderKind, REPORT, ReportRow, Tenure};
@@ -79,11 +79,12 @@ impl<'a> Rows<'a> {
         &mut self,
         selected: &SelectedPermit<'_>,
         term: TermNo,
+        reached: &Arc<Hosts>,
         holders: &BTreeMap<Holder, Membership>,
     ) -> Result<(), OverBudget> {
         self.steps.charge(holders.len(), REPORT)?;
         let Some((source, postures)) =
-            named_term(self.engine, term).filter(|_| !holders.is_empty())
+            named_term(self.engine, term).filter(|_| !holders.is_empty() && !reached.is_empty())
         else {
             return Ok(());
         };
@@ -91,11 +92,13 @@ impl<'a> Rows<'a> {
         let common = self.describe_rule(permit, source, postures);
         self.bytes.charge(row_bytes(&common), REPORT)?;
         let is_shared = permit.destination.owners() == Owners::Any;
-        let shared_names = is_shared.then(|| self.host_names(&selected.hosts));
+        let shared_names = is_shared.then(|| self.host_names(reached));
         let opens_ssh =
             permit.ports.iter().any(|open| Connection::SSH.is_within(open.protocol, &open.ports));
         for (holder, membership) in holders {
-            let Some((devices, hosts)) = self.ends(selected, holder, membership) else { continue };
+            let Some((devices, hosts)) = self.ends(permit, reached, holder, membership) else {
+                continue;
+            };
             let mut row = ReportRow { devices, ..common.clone() };
             if self.selection.group.is_none() || *holder == Holder::Group {
                 row.hosts = shared_names.clone().unwrap_or_else(|| self.host_names(&hosts));
@@ -125,16 +128,17 @@ impl<'a> Rows<'a> {
     /// other host.
     fn ends(
         &self,
-        selected: &SelectedPermit<'_>,
+        permit: &Permit<'_>,
+        reached: &Arc<Hosts>,
         holder: &Holder,
         membership: &Membership,
     ) -> Option<(Vec<String>, Arc<Hosts>)> {
         let table = &self.engine.table;
-        let hosts = match (selected.permit.destination.owners(), holder) {
-            (Owners::Any, _) => Arc::clone(&selected.hosts),
+        let hosts = match (permit.destination.owners(), holder) {
+            (Owners::Any, _) => Arc::clone(reached),
             (_, Holder::User(user)) => {
                 let owned = table.owned(*user).iter().copied();
-                let own = NodeSet::of(owned.filter(|index| selected.hosts.nodes.contains(*index)));
+                let own = NodeSet::of(owned.filter(|index| reached.nodes.contains(*index)));
                 self.steps.add(own.words().len());
                 (!own.is_empty()).then(|| Hosts::of_nodes(own))?
             }
