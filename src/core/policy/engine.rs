@@ -294,6 +294,18 @@ impl Engine {
             || self.funnel.links(viewer, peer)
     }
 
+    /// Returns the nodes that have an exit node as a peer. A rule for a part of the internet gives
+    /// its sources none.
+    pub(crate) fn exit_node_peers(&self) -> NodeSet {
+        let mut all = NodeSet::default();
+        for exit_node in self.table.approved_routes.exit_nodes.iter() {
+            let mut peers = self.peers_at(exit_node);
+            peers.remove(exit_node);
+            all.add(&peers);
+        }
+        all
+    }
+
     pub(super) fn sees_at(&self, viewer: usize, peer: usize) -> bool {
         let class = self.classes.class(viewer);
         let is_owned = || self.owned_with(viewer).binary_search(&peer).is_ok();

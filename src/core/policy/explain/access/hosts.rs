@@ -108,6 +108,11 @@ impl<'a> HostResolver<'a> {
         })
     }
 
+    /// Returns true if only an exit node leads to some of the hosts.
+    pub(super) fn needs_exit_node(&self, hosts: &Hosts) -> bool {
+        !self.routes.subnets.covers(&hosts.addresses.intersection(internet()))
+    }
+
     /// Returns every host that a rule can open.
     pub(super) fn all(&self) -> Hosts {
         let scope = AddressScope {

@@ -112,7 +112,8 @@ fn selected_permits<'a>(
         steps.add(4 * opened.nodes.words().len() + LOOKUP_STEPS * ranges);
         let hosts = Arc::new(opened.intersection(wanted));
         if !hosts.is_empty() {
-            selected.push(SelectedPermit { permit, sources, hosts });
+            let needs_exit_node = resolver.needs_exit_node(&hosts);
+            selected.push(SelectedPermit { permit, sources, hosts, needs_exit_node });
         }
     }
     selected

@@ -103,6 +103,17 @@ fn an_ipv4_source_is_not_listed_for_an_ipv6_destination() {
     assert_ne!(rows_with(&net, &grants, "10.1.0.1"), []);
 }
 
+#[test]
+fn a_public_address_without_a_usable_exit_node_has_a_note() {
+    let grants = json!([
+        {"src": ["alice@", "bob@"], "dst": ["8.8.8.8"], "ip": ["53"]},
+        {"src": ["bob@"], "dst": ["autogroup:internet"], "ip": ["80"]},
+    ]);
+    let rows = rows_with(&tailnet(), &grants, "8.8.8.8:53");
+    let notes = Vec::from_iter(rows.iter().map(|row| row.notes.concat()));
+    assert_eq!(notes, ["no rule allows an exit node", ""]);
+}
+
 fn rows_with(net: &Tailnet, grants: &Value, destination: &str) -> Vec<ReportRow> {
     let policy = json!({"grants": grants}).to_string();
     access_report(&engine(net, &policy), &net.state, &to(destination), net.now).unwrap().rows

@@ -33,6 +33,7 @@ pub(super) struct SelectedPermit<'a> {
     pub(super) permit: Permit<'a>,
     pub(super) sources: Vec<TermNo>,
     pub(super) hosts: Arc<Hosts>,
+    pub(super) needs_exit_node: bool,
 }
 
 /// Rows under construction.
@@ -49,6 +50,7 @@ pub(super) struct Rows<'a> {
     ssh_ports: BTreeMap<Holder, Vec<Arc<Hosts>>>,
     /// Nodes that run Tailscale SSH.
     ssh_servers: NodeSet,
+    exit_node_peers: NodeSet,
     list: Vec<ReportRow>,
 }
 
@@ -70,6 +72,7 @@ impl<'a> Rows<'a> {
             spellings: Spellings::of(engine.document()),
             ssh_ports: BTreeMap::new(),
             ssh_servers: engine.ssh_servers(state),
+            exit_node_peers: engine.exit_node_peers(),
             list: Vec::new(),
         }
     }
@@ -105,6 +108,9 @@ impl<'a> Rows<'a> {
             }
             self.describe_holder(&mut row, holder);
             self.describe_tenure(&mut row, holder, source, membership);
+            if selected.needs_exit_node && self.lacks_exit_node(membership) {
+                row.notes.push("no rule allows an exit node".to_owned());
+            }
             if !self.describe_login(&mut row, holder, permit, &hosts) {
                 self.steps.charge(row_bytes(&row), REPORT)?;
                 continue;
@@ -152,6 +158,16 @@ impl<'a> Rows<'a> {
         let nodes = others.filter_map(|index| table.node(*index));
         let devices = Vec::from_iter(nodes.map(|node| self.node_name(node.id)));
         (devices.is_empty() == membership.nodes.is_empty()).then_some((devices, hosts))
+    }
+
+    /// Judges only present access: a request or a login can add an exit node.
+    fn lacks_exit_node(&self, membership: &Membership) -> bool {
+        let exit_nodes = &self.engine.table.approved_routes.exit_nodes;
+        let has_one =
+            |index: &usize| self.exit_node_peers.contains(*index) || exit_nodes.contains(*index);
+        !membership.needs_request
+            && !membership.nodes.is_empty()
+            && !membership.nodes.iter().any(has_one)
     }
 
     fn describe_rule(
