@@ -131,7 +131,8 @@ impl Checker<'_> {
         let destinations = acl.dst.iter().map(|(located, _)| located);
         self.ends.check_families(&acl.src, destinations.clone())?;
         let src = self.ends.sources(&acl.src, &acl.src_posture);
-        let (src, _) = both(src, self.ends.of(destinations, "destination"))?;
+        let (src, all) = both(src, self.ends.of(destinations, "destination"))?;
+        self.ends.check_connection(&src, &all)?;
         let with_ssh =
             acl.dst.iter().filter(|(_, ports)| Connection::SSH.is_within(acl.protocol, ports));
         if let Ok(dst) = self.ends.of(with_ssh.map(|(located, _)| located), "destination") {
@@ -147,6 +148,10 @@ impl Checker<'_> {
             return both(src, self.ends.behind(&grant.dst, &grant.via)).map(drop);
         }
         let (src, dst) = both(src, self.ends.of(&grant.dst, "destination"))?;
+        // An application can read the capabilities that a node has on itself.
+        if !grant.ip.is_empty() {
+            self.ends.check_connection(&src, &dst)?;
+        }
         if grant.ip.iter().any(|entry| Connection::SSH.is_within(entry.protocol, &entry.ports)) {
             self.ssh_links.push((src.nodes, dst.nodes));
         }
@@ -156,6 +161,7 @@ impl Checker<'_> {
     fn check_ssh(&mut self, rule: &SshRule) -> Result<(), Gap> {
         let src = self.ends.sources(&rule.src, &rule.src_posture);
         let (src, dst) = both(src, self.ends.of(&rule.dst, "destination"))?;
+        self.ends.check_connection(&src, &dst)?;
         self.ssh_pairs.add(self.ssh_links.len());
         let is_open = self.document.allows_all()
             || self.ssh_pairs.is_exceeded()

@@ -10,6 +10,7 @@ use crate::engine::Engine;
 use crate::selector::resolver::Resolver;
 use crate::selector::{Autogroup, LocatedSelector, Selector};
 use crate::services::named_addresses;
+use crate::sets::address_set::AddressSet;
 use crate::sets::node_set::NodeSet;
 use crate::sets::ranges::internet;
 
@@ -21,6 +22,10 @@ const REASONS_MAX: usize = 3;
 pub(super) struct End {
     pub(super) nodes: NodeSet,
     routers: NodeSet,
+    /// True if it has addresses to which an exit node leads.
+    has_public: bool,
+    /// True if it has subnets, services, the whole internet, or nodes that are not known in advance.
+    has_others: bool,
 }
 
 /// Resolver of lists of selectors.
@@ -30,18 +35,25 @@ pub(super) struct Ends<'a> {
     resolver: Resolver<'a>,
     known: BTreeMap<Selector, Result<End, Gap>>,
     impossible_postures: BTreeSet<&'a String>,
+    /// Addresses of all approved subnet routes.
+    subnets: AddressSet,
+    exit_node_peers: NodeSet,
 }
 
 impl<'a> Ends<'a> {
     pub(super) fn new(engine: &'a Engine, state: Option<&'a State>) -> Self {
         let postures = engine.document().names.postures.iter();
         let impossible = postures.filter(|(_, posture)| posture.is_impossible());
+        let table = engine.table();
+        let routers = table.nodes_at(&table.approved_routes.nodes_with_routes);
         Self {
             engine,
             state,
             resolver: Resolver::new(engine),
             known: BTreeMap::new(),
             impossible_postures: impossible.map(|(name, _)| name).collect(),
+            subnets: AddressSet::of(routers.flat_map(|node| node.subnets.iter().copied())),
+            exit_node_peers: engine.exit_node_peers(),
         }
     }
 
@@ -59,6 +71,8 @@ impl<'a> Ends<'a> {
                     let all = union.get_or_insert_default();
                     all.nodes.add(&end.nodes);
                     all.routers.add(&end.routers);
+                    all.has_public |= end.has_public;
+                    all.has_others |= end.has_others;
                 }
                 Err(gap) => gaps.push(gap),
             }
@@ -87,11 +101,11 @@ impl<'a> Ends<'a> {
         {
             return Err(Gap::permanent("no node can meet all conditions of its posture"));
         }
-        let End { nodes, routers } = self.of(list, "source")?;
-        if routers.is_empty() && !nodes.is_empty() && !nodes.intersects(&conforming) {
+        let end = self.of(list, "source")?;
+        if end.routers.is_empty() && !end.nodes.is_empty() && !end.nodes.intersects(&conforming) {
             return Err(Gap::at_present("none of its sources meets its posture"));
         }
-        Ok(End { nodes: nodes.intersection(&conforming), routers })
+        Ok(End { nodes: end.nodes.intersection(&conforming), ..end })
     }
 
     /// Resolves the destinations of a grant with `via`.
@@ -104,6 +118,23 @@ impl<'a> Ends<'a> {
         match is_routed {
             true => Ok(end),
             false => Err(Gap::at_present("no node with a tag of via routes to its destinations")),
+        }
+    }
+
+    /// Fails if both ends have hosts, but no source can connect to any destination.
+    pub(super) fn check_connection(&self, src: &End, dst: &End) -> Result<(), Gap> {
+        let has_other_node =
+            !dst.nodes.is_empty() && (dst.nodes.len() > 1 || src.nodes != dst.nodes);
+        if has_other_node || src.has_public || src.has_others || dst.has_others {
+            Ok(())
+        } else if dst.has_public && !src.nodes.intersects(&self.exit_node_peers) {
+            Err(Gap::at_present(
+                "its destinations need an exit node, and no rule lets its sources use one",
+            ))
+        } else if !dst.has_public && dst.nodes.len() == 1 {
+            Err(Gap::at_present("its only source is also its only destination"))
+        } else {
+            Ok(())
         }
     }
 
@@ -152,16 +183,15 @@ impl<'a> Ends<'a> {
         let is_requestable = matches!(selector, Selector::Group(name)
             if self.state.is_none_or(|state| state.requestable_group(name).is_some()));
         if is_requestable || *selector == Selector::Auto(Autogroup::SelfNodes) {
-            return Ok(self.hosts(&Selector::Auto(Autogroup::Member)));
+            return Ok(End { has_others: true, ..self.hosts(&Selector::Auto(Autogroup::Member)) });
         }
-        let end = self.hosts(selector);
+        let mut end = self.hosts(selector);
         let names = &self.engine.document().names;
         let mut services = self.engine.services();
-        let has_match = *selector == Selector::Any
-            || !end.nodes.is_empty()
-            || !end.routers.is_empty()
+        end.has_others |= *selector == Selector::Any
             || services
                 .any(|hosted| named_addresses(&[selector], &hosted.service, names).is_some());
+        let has_match = end.has_others || !end.nodes.is_empty() || !end.routers.is_empty();
         if has_match { Ok(end) } else { Err(self.gap(located)) }
     }
 
@@ -173,10 +203,14 @@ impl<'a> Ends<'a> {
             true => routes.routers.clone(),
             false => routes.routers_of(&routes.overlapping(&scope, table)),
         };
-        if scope.is_internet || !scope.addresses.intersection(internet()).is_empty() {
+        let has_public = !routes.exit_nodes.is_empty()
+            && (scope.is_internet || !scope.addresses.intersection(internet()).is_empty());
+        if has_public {
             routers.add(&routes.exit_nodes);
         }
-        End { nodes: scope.matched_nodes(table), routers }
+        let has_others = (has_public && scope.is_internet)
+            || scope.addresses.ranges().any(|range| self.subnets.overlaps_range(range));
+        End { nodes: scope.matched_nodes(table), routers, has_public, has_others }
     }
 
     fn gap(&self, located: &LocatedSelector) -> Gap {

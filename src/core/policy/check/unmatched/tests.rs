@@ -1,6 +1,7 @@
 use std::sync::Arc;
 
 use hydrascale_state::testing::{Tailnet, op};
+use hydrascale_types::NodeId;
 use serde_json::{Value, json};
 
 use super::unmatched_rules;
@@ -16,11 +17,18 @@ fn policy(mut rules: Value) -> String {
     rules.to_string()
 }
 
-fn messages(rules: Value) -> String {
+fn tailnet() -> Tailnet {
     let users = Tailnet::builder().user("alice").nodes(1).user("bob").nodes(1);
-    let state = users.with(op::requestable("group:prod")).build().state;
-    let document = Document::parse(&policy(rules), &PolicyUsers::of(&state)).unwrap();
-    let found = unmatched_rules(&Arc::new(document), Some(&state));
+    users.with(op::requestable("group:prod")).build()
+}
+
+fn messages(rules: Value) -> String {
+    messages_in(&tailnet(), rules)
+}
+
+fn messages_in(net: &Tailnet, rules: Value) -> String {
+    let document = Document::parse(&policy(rules), &PolicyUsers::of(&net.state)).unwrap();
+    let found = unmatched_rules(&Arc::new(document), Some(&net.state));
     Vec::from_iter(found.into_iter().map(|rule| rule.message)).join("\n")
 }
 
@@ -42,6 +50,7 @@ fn a_rule_that_can_never_match_is_told_apart_from_one_that_lacks_nodes() {
         (with("via", "tag:db"), "never match: via applies only"),
         (with("srcPosture", "posture:both"), "never match: no node can meet"),
         (with("srcPosture", "posture:managed"), "at present: none of its sources meets"),
+        (with("dst", "alice@"), "at present: its only source is also its only destination"),
         (with("dst", "tag:db"), "at present: it has no destination; tag:db has no node"),
         (with("dst", "10.0.0.0/8"), "at present: it has no destination; no node or approved"),
         (with("dst", "autogroup:internet"), "at present: it has no destination; no exit node"),
@@ -57,6 +66,17 @@ fn a_requestable_group_or_one_matching_entry_is_enough() {
         json!({"action": "accept", "src": ["group:empty", "bob@"], "dst": ["tag:db:1", "*:2"]});
     let grants = [grant("group:prod", "bob@"), grant("alice@", "autogroup:self")];
     assert_eq!(messages(json!({"acls": [acl], "grants": grants})), "");
+}
+
+#[test]
+fn a_rule_for_a_public_address_needs_another_one_for_an_exit_node() {
+    let mut net = tailnet();
+    net.report(NodeId(2), r#"{"RoutableIPs": ["0.0.0.0/0", "::/0"]}"#);
+    net.set_routes(NodeId(2), &["0.0.0.0/0", "::/0"]);
+    let grants = [grant("alice@", "8.8.8.8"), grant("alice@", "autogroup:internet")];
+    let found = messages_in(&net, json!({"grants": [grants[0]]}));
+    assert!(found.contains("no rule lets its sources use one"), "{found}");
+    assert_eq!(messages_in(&net, json!({"grants": grants})), "");
 }
 
 #[test]
