@@ -160,6 +160,7 @@ fn notes(way: &Way<'_>, has_logins: bool, is_only: bool) -> Vec<String> {
     let all_notes = [
         (only(IpAddr::is_ipv4), "only over IPv4"),
         (only(IpAddr::is_ipv6), "only over IPv6"),
+        (way.is_udp_only, "only over UDP; TCP is denied"),
         (
             route.is_some_and(|route| !route.is_exit())
                 && sender

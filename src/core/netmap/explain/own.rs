@@ -37,6 +37,7 @@ enum Reach {
     Blocked(String),
     Open {
         needs_routes: bool,
+        is_udp_only: bool,
     },
 }
 
@@ -61,9 +62,10 @@ pub fn explain_own(
         return blocked(reason);
     }
     let reason = match reach(context, source, question) {
-        Some(Reach::Open { needs_routes }) => {
+        Some(Reach::Open { needs_routes, is_udp_only }) => {
+            let protocol = if is_udp_only { " only over UDP" } else { "" };
             let condition = if needs_routes { ", if it is set to use subnet routes" } else { "" };
-            let text = format!("{name} can connect to {target}{condition}.");
+            let text = format!("{name} can connect to {target}{protocol}{condition}.");
             return OwnAnswer { allowed: true, text, group: None };
         }
         Some(Reach::Blocked(reason)) => return blocked(&reason),
@@ -112,12 +114,13 @@ fn reach(context: NodeContext<'_>, source: &Node, question: &Question) -> Option
     let dst = rulebook.resolve(&destination(context, &question.dst)?).ok()?.pop()?;
     let finding = rulebook.find(&src, &dst, question.connection);
     let Some(way) = Way::of(context, &src, &dst, question.connection, &finding) else {
-        return (src.node == dst.node).then_some(Reach::Open { needs_routes: false });
+        return (src.node == dst.node)
+            .then_some(Reach::Open { needs_routes: false, is_udp_only: false });
     };
     Some(if !way.reached.is_empty() {
         let needs_routes =
             matches!(way.receiver, Carrier::Router(_, Some(offer)) if !offer.is_exit());
-        Reach::Open { needs_routes }
+        Reach::Open { needs_routes, is_udp_only: way.is_udp_only }
     } else if !is_in_netmap(&way, source) {
         return None;
     } else if finding.allowing.is_empty() {

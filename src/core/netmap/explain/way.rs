@@ -47,6 +47,8 @@ pub(super) struct Way<'a> {
     pub(super) offers: Vec<Offer<'a>>,
     /// Addresses of the destination that a packet reaches.
     pub(super) reached: Vec<IpAddr>,
+    /// True if the question leaves the protocol open, and only UDP arrives.
+    pub(super) is_udp_only: bool,
     /// True if Tailscale SSH answers the connection, and accepts no login from the source.
     pub(super) is_login_refused: bool,
     /// A group that the user of the source could request to be allowed.
@@ -73,6 +75,7 @@ impl<'a> Way<'a> {
             receiver: Carrier::of(context, dst)?,
             offers: Vec::new(),
             reached: Vec::new(),
+            is_udp_only: false,
             is_login_refused: false,
             requestable: None,
             has_untried_senders: false,
@@ -170,20 +173,26 @@ impl<'a> Way<'a> {
         let sources = &self.src.addresses;
         let connection = self.connection;
         let mut used = None;
+        let mut has_tcp = false;
         for &dst in &self.dst.addresses {
             let Some(hop) = self.context.next_hop(sender, dst, exit_node) else {
                 continue;
             };
             let src = sources.iter().find(|src| src.is_ipv4() == dst.is_ipv4());
-            let packet = src.map(|&src| Packet { src, dst, connection });
-            let arrives = !self.is_login_refused
-                && packet.is_some_and(|packet| self.context.delivers(sender, hop, packet));
+            let delivers = |connection: Connection| {
+                src.is_some_and(|&src| {
+                    self.context.delivers(sender, hop, Packet { src, dst, connection })
+                })
+            };
+            let arrives = !self.is_login_refused && delivers(connection);
+            has_tcp = has_tcp || (arrives && connection.over_tcp().is_none_or(delivers));
             self.reached.extend(arrives.then_some(dst));
             // An exit node gets all packets without a route, also those that are not meant for it.
             if arrives || hop.route.prefix_len() > 0 {
                 used = Some(hop);
             }
         }
+        self.is_udp_only = !self.reached.is_empty() && !has_tcp;
         used
     }
 

@@ -323,6 +323,14 @@ fn a_connection_is_not_called_blocked_if_routers_of_its_source_were_not_tried() 
     assert!(verdict(33).unwrap_err().contains("too many nodes or routers"));
 }
 
+#[test]
+fn a_port_that_is_open_only_for_udp_has_a_note() {
+    let grant = json!({"src": ["alice@"], "dst": ["bob@"], "ip": ["udp:53", "80"]});
+    let net = Case { grants: vec![grant], ..Case::plain() }.build();
+    assert_eq!(answer(&net, "laptop", "desk:53").notes, ["only over UDP; TCP is denied"]);
+    assert!(answer(&net, "laptop", "desk:80").notes.is_empty());
+}
+
 /// Returns a tailnet in which alice may reach these destinations.
 fn allowing(dst: &[&str]) -> Case {
     let grant: Value = json!({"src": ["alice@"], "dst": dst, "ip": ["*"]});

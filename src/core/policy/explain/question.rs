@@ -38,6 +38,12 @@ impl Connection {
         matches!(self.protocol, Some(ICMP | ICMP_V6))
     }
 
+    /// Returns the connection over TCP, if it stands for both TCP and UDP.
+    pub fn over_tcp(self) -> Option<Self> {
+        (self.port.is_some() && self.protocol.is_none())
+            .then_some(Self { protocol: Some(TCP), ..self })
+    }
+
     /// Returns the name of the protocol, or its number if it has no name.
     pub fn protocol_name(self) -> Option<String> {
         self.protocol.map(protocol_name)
