@@ -83,7 +83,7 @@ pub fn run<C: Subcommand>(
             let result = execute(command, invocation);
             finish(result.or_else(|error| dry_run::print_if_stopped(error, out)), out)
         }
-        Err(error) => usage(&error, out),
+        Err(error) => usage(&error, &tree, out),
     }
 }
 
@@ -103,7 +103,7 @@ pub fn name(called: &str) -> &'static str {
 }
 
 /// Prints requested help or version text as a result, and invalid arguments as an error.
-fn usage(error: &clap::Error, out: &mut Output<'_>) -> anyhow::Result<u8> {
+fn usage(error: &clap::Error, tree: &clap::Command, out: &mut Output<'_>) -> anyhow::Result<u8> {
     let text = error.render();
     let is_requested = matches!(
         error.kind(),
@@ -114,8 +114,19 @@ fn usage(error: &clap::Error, out: &mut Output<'_>) -> anyhow::Result<u8> {
     if is_requested {
         return finish(out.text(text), out);
     }
-    out.usage_error(&text.to_string(), similar_word(error));
+    let full_name = full_name(error, tree);
+    out.usage_error(&text.to_string(), full_name.as_deref().or_else(|| similar_word(error)));
     Ok(1)
+}
+
+/// Returns the full name of an unknown command that exactly one group has.
+fn full_name(error: &clap::Error, tree: &clap::Command) -> Option<String> {
+    let word = error.get(ContextKind::InvalidSubcommand)?.to_string();
+    let mut groups = tree.get_subcommands().filter(|group| {
+        !group.is_hide_set() && group.get_name() != "help" && group.find_subcommand(&word).is_some()
+    });
+    let group = groups.next()?;
+    groups.next().is_none().then(|| format!("{} {word}", group.get_name()))
 }
 
 /// Returns the valid command, flag or value that is most similar to the invalid one.

@@ -24,6 +24,15 @@ fn a_member_gets_a_plain_explanation_with_a_link_to_the_request() {
 }
 
 #[test]
+fn a_command_without_its_group_is_answered_with_its_full_name() {
+    for (line, name) in [("explain laptop db", "policy explain"), ("shorten ann", "access shorten")]
+    {
+        let error = run(&environment(&[]), line).unwrap_err();
+        assert!(error.contains(name), "{error}");
+    }
+}
+
+#[test]
 fn an_approver_sees_what_a_group_opens_and_can_only_shorten_the_time() {
     let server = Runtime::new().unwrap();
     let [ann, bob] = server.block_on(start());
