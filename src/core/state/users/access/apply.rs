@@ -7,7 +7,7 @@ use hydrascale_proto::state::v1::{
     AccessRequest, AccessState, DecideAccess, GrantAccess, MatchedSelectors, Refusal, RefusalCode,
     RequestAccess, RequestableGroup,
 };
-use hydrascale_types::{Timestamp, UserId};
+use hydrascale_types::{Timestamp, UserId, format_duration};
 
 use super::requestable_groups::{check_duration, not_requestable};
 use super::{REQUEST_LIFE, close, is_listed, is_open};
@@ -241,8 +241,12 @@ fn shorten(request: &mut AccessRequest, duration_ms: u64, now: Timestamp) -> Res
         true => u64::try_from(request.until_ms.saturating_sub(now.unix_ms())).unwrap_or(0),
         false => request.duration_ms,
     };
-    check_duration(duration_ms, Duration::from_millis(left_ms))?;
-    request.duration_ms = request.duration_ms.saturating_sub(left_ms).saturating_add(duration_ms);
+    if !(1000..=left_ms).contains(&duration_ms) {
+        let left = format_duration(Duration::from_secs(left_ms / 1000));
+        return Err(invalid(reason::access_duration_invalid(format!("the remaining {left}"))));
+    }
+    let used_seconds = request.duration_ms.saturating_sub(left_ms) / 1000;
+    request.duration_ms = duration_ms.saturating_add(used_seconds.saturating_mul(1000));
     if is_active {
         request.until_ms = now.saturating_add(Duration::from_millis(duration_ms)).unix_ms();
     }

@@ -97,6 +97,24 @@ fn an_approver_can_shorten_access_but_not_prolong_it() {
 }
 
 #[test]
+fn a_shortened_time_has_no_milliseconds() {
+    let mut net = start();
+    let id = done_id(&net.ok(ask(ALICE, PROD, 60_000)));
+    net.ok(decide_as_lead(BOB, id, AccessState::Active));
+    net.tick_after(2167);
+    let shorten = |ms| {
+        let ended = decision(id, AccessState::Ended, &["group:leads"]);
+        op::with_caller(
+            Credential::UserId(BOB),
+            v1::DecideAccess { duration_ms: Some(ms), ..ended },
+        )
+    };
+    assert!(refusal(&net.apply(shorten(60_000))).1.ends_with("the remaining 57s"));
+    net.ok(shorten(5000));
+    assert_eq!(net.state.access_request(id).unwrap().1.duration_ms, 7000);
+}
+
+#[test]
 fn nobody_gives_access_to_themselves_by_any_credential() {
     let mut net = start();
     net.ok(op::set_role(ALICE, UserRole::Admin));
