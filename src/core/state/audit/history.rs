@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use hydrascale_proto::state::v1::{AuditChange, AuditRow};
 
-use crate::State;
+use crate::{Entity, State};
 
 /// Fields whose values identify their object.
-const NAME_FIELDS: [&str; 3] = ["name", "email", "prefix"];
+const NAME_FIELDS: [&str; 5] = ["name", "email", "prefix", "IPv4", "IPv6"];
 
 /// Filter for the records that changed an object, or tried to.
 #[derive(Debug)]
@@ -19,14 +19,20 @@ pub struct AuditHistory {
 
 impl AuditHistory {
     /// Creates the filter for an object such as `node 7` or `group:ops`, or for a current or former
-    /// name. It reads the whole log.
+    /// name or address. It reads the whole log.
     pub fn of(state: &State, query: &str) -> Self {
         let mut objects = BTreeSet::from([query.to_owned()]);
-        objects.extend(state.node_by_given_name(query).map(|node| format!("node {}", node.id)));
-        let users = state.users().filter(|user| user.name == query || user.email == query);
+        objects.extend(query.parse().ok().and_then(object_of));
+        let name = short_name(state, query);
+        let is_name =
+            |text: &str| text == query || (!text.is_empty() && text.eq_ignore_ascii_case(&name));
+        let by_address = query.parse().ok().and_then(|address| state.node_by_ip(address));
+        let node = by_address.or_else(|| state.node_by_given_name(&name));
+        objects.extend(node.map(|node| format!("node {}", node.id)));
+        let users = state.users().filter(|user| is_name(&user.name) || is_name(&user.email));
         objects.extend(users.map(|user| format!("user {}", user.id)));
         for change in state.audit.after(0).flat_map(|record| &record.changes) {
-            if (change.before == query || change.after == query)
+            if (is_name(&change.before) || is_name(&change.after))
                 && NAME_FIELDS.contains(&change.field.as_str())
             {
                 objects.insert(change.object.clone());
@@ -48,7 +54,7 @@ impl AuditHistory {
         self.objects.contains(&change.object)
             || match change.field.as_str() {
                 "user" => values.any(|id| self.objects.contains(&format!("user {id}"))),
-                "tags" => values.any(|tag| tag == self.query),
+                "tags" | "approved routes" => values.any(|value| value == self.query),
                 setting => setting.contains('.') && setting == self.query,
             }
     }
@@ -59,6 +65,26 @@ impl AuditHistory {
         words.contains(&self.query.as_str())
             || words.windows(2).any(|pair| self.objects.contains(&pair.join(" ")))
     }
+}
+
+/// Returns a name in lowercase, without the MagicDNS domain or the `@` that a policy appends.
+fn short_name(state: &State, query: &str) -> String {
+    let name = query.trim_end_matches(['.', '@']).to_ascii_lowercase();
+    let suffix = format!(".{}", state.base_domain());
+    name.strip_suffix(&suffix).filter(|label| !label.contains('@')).unwrap_or(&name).to_owned()
+}
+
+/// Returns the name that the log has for an ID such as `node:7`.
+fn object_of(entity: Entity) -> Option<String> {
+    Some(match entity {
+        Entity::User(id) => format!("user {id}"),
+        Entity::Node(id) => format!("node {id}"),
+        Entity::ApiKey(id) => format!("API key {id}"),
+        Entity::AuthKey(id) => format!("pre-auth key {id}"),
+        Entity::Client(id) => format!("OAuth client {id}"),
+        Entity::Webhook(id) => format!("webhook {id}"),
+        Entity::JoinToken(_) | Entity::Approval(..) => return None,
+    })
 }
 
 #[cfg(test)]

@@ -24,7 +24,10 @@ fn a_deleted_node_is_found_by_its_id_its_owner_and_each_of_its_names() {
     net.ok(audited("node.rename", op::rename_node(1, "second")));
     net.ok(audited("node.delete", op::delete_node(1)));
     net.ok(audited("user.create", op::create_user("anna")));
-    for query in ["node 1", "first", "second", "user 1", "ann"] {
+    let dns_name = format!("second.{}.", net.state.base_domain());
+    let of_node =
+        ["node 1", "node:1", "first", "second", "SECOND", dns_name.as_str(), "100.64.0.1"];
+    for query in of_node.into_iter().chain(["user 1", "user:1", "ann", "ann@"]) {
         let actions = ["node.login", "node.rename", "node.rename", "node.delete"];
         assert_eq!(history(&net, query), actions, "{query}");
     }
@@ -84,6 +87,18 @@ fn many_long_names_do_not_make_a_huge_record() {
     net.ok(audited("dns.load", v1::SetExtraRecords { records, replaces: 0 }));
     assert_eq!(history(&net, "dns"), ["dns.load"]);
     assert!(net.state.audit.after(0).all(|row| row.objects.concat().len() < 40_000));
+}
+
+#[test]
+fn a_user_is_found_by_an_email_address_that_no_record_has() {
+    let mut net = Tailnet::new();
+    net.ok(v1::CreateUser {
+        name: "ann".into(),
+        email: "ann@example.com".into(),
+        ..Default::default()
+    });
+    net.ok(audited("user.suspend", op::suspend(1, true)));
+    assert_eq!(history(&net, "ann@example.com"), ["user.suspend"]);
 }
 
 fn audited(action: &str, op: impl Into<Op>) -> Op {
