@@ -6,6 +6,7 @@
 //! difference.
 
 mod access;
+mod audit;
 mod backup;
 mod daily_jobs;
 mod dry_run;

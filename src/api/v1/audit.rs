@@ -45,7 +45,7 @@ fn build_page(state: &State, params: &Params) -> ApiResult<RecordsResponse> {
     let records: Vec<AuditRecord> = found.by_ref().take(limit).collect();
     let last = records.last().filter(|_| found.next().is_some());
     let next = last.map(|record| record.id.clone());
-    Ok(RecordsResponse { records, next })
+    Ok(RecordsResponse { records, next, object: params.text("object").map(str::to_owned) })
 }
 
 /// Returns the conditions `object` and `target`, which need the search index of the stored rows.

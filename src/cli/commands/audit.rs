@@ -142,7 +142,12 @@ fn verify_file(path: &Path, verifier: &mut Verifier) -> anyhow::Result<()> {
 }
 
 async fn list(args: ListArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let RecordsResponse { records, next } = context.api()?.call(build_call(args)).await?;
+    let has_object = args.object.as_ref().is_some_and(|object| !object.is_empty());
+    let RecordsResponse { records, next, object } = context.api()?.call(build_call(args)).await?;
+    anyhow::ensure!(
+        !has_object || object.is_some(),
+        "--object needs a replica of version 0.2.0 or later: upgrade this one, or use --target"
+    );
     let mut table = Table::new(&[
         "ID", "Time", "Actor", "Source", "Replica", "Action", "Target", "Result", "Changes",
     ]);
@@ -176,8 +181,7 @@ fn build_call(args: ListArgs) -> Call<NoBody, RecordsResponse> {
         .query("limit", args.limit)
         .optional_query("actor", args.actor)
         .optional_query("action", args.action)
-        // Version 0.1.0 ignores `object`, and would list all records.
-        .optional_query("target", args.target.or_else(|| args.object.clone()))
+        .optional_query("target", args.target)
         .optional_query("object", args.object)
         .optional_query("result", args.result)
         .optional_query("source", args.source)
