@@ -2,12 +2,25 @@
 
 use std::time::Duration;
 
+use anyhow::Context as _;
+use hydrascale_config::parse_prometheus_duration;
 use hydrascale_net::clock::now;
 use hydrascale_types::Timestamp;
 pub(super) use hydrascale_types::format_duration as duration;
 use time::OffsetDateTime;
 
 use crate::table::Cell;
+
+/// Parses an age, or a time in RFC 3339 format.
+pub(super) fn parse_past(text: &str) -> anyhow::Result<Timestamp> {
+    match parse_prometheus_duration(text) {
+        Ok(age) => Ok(now().saturating_sub(age).max(Timestamp::from_unix_ms(0))),
+        Err(_) => text
+            .parse()
+            .ok()
+            .context("use an age such as 30m, or a time such as 2027-01-31T09:30:00Z"),
+    }
+}
 
 /// Converts a lifetime for a request. The replica computes the expiry, because the clock of this
 /// host may be wrong.
@@ -52,8 +65,6 @@ pub(super) fn format(at: Timestamp) -> String {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_config::parse_prometheus_duration;
-
     use super::*;
 
     #[test]

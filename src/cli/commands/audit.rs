@@ -3,7 +3,6 @@
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
@@ -11,8 +10,6 @@ use hydrascale_api_types::audit::{
     AuditRecord, AuditResult, FieldChange, LIST_AUDIT_RECORDS, RecordsResponse, Verifier,
 };
 use hydrascale_api_types::{Call, NoBody};
-use hydrascale_config::parse_prometheus_duration;
-use hydrascale_net::clock;
 use hydrascale_types::Timestamp;
 
 use crate::client::ApiClient;
@@ -60,12 +57,12 @@ pub struct ListArgs {
     /// Result of the action
     #[arg(long, value_parser = ["done", "requested", "refused"])]
     result: Option<String>,
-    /// Maximum age of the records, such as 30m or 7d
-    #[arg(long, value_parser = parse_prometheus_duration)]
-    since: Option<Duration>,
-    /// Minimum age of the records
-    #[arg(long, value_parser = parse_prometheus_duration)]
-    until: Option<Duration>,
+    /// Maximum age of the records, such as 30m or 7d, or a time in RFC 3339 format
+    #[arg(long, value_parser = time::parse_past)]
+    since: Option<Timestamp>,
+    /// Minimum age of the records, or a time
+    #[arg(long, value_parser = time::parse_past)]
+    until: Option<Timestamp>,
     /// List only records with a lower id, to get the next page
     #[arg(long, value_name = "ID")]
     before: Option<u64>,
@@ -172,10 +169,6 @@ async fn list(args: ListArgs, context: &mut Context<'_, '_>) -> anyhow::Result<(
 }
 
 fn build_call(args: ListArgs) -> Call<NoBody, RecordsResponse> {
-    let time_of = |age: Duration| {
-        let age = i64::try_from(age.as_millis()).unwrap_or(i64::MAX);
-        Timestamp::from_unix_ms((clock::now().unix_ms() - age).max(0))
-    };
     LIST_AUDIT_RECORDS
         .call([])
         .query("limit", args.limit)
@@ -185,8 +178,8 @@ fn build_call(args: ListArgs) -> Call<NoBody, RecordsResponse> {
         .optional_query("object", args.object)
         .optional_query("result", args.result)
         .optional_query("source", args.source)
-        .optional_query("since", args.since.map(time_of))
-        .optional_query("until", args.until.map(time_of))
+        .optional_query("since", args.since)
+        .optional_query("until", args.until)
         .optional_query("before", args.before)
 }
 

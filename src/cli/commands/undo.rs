@@ -4,16 +4,16 @@ pub(super) mod deleted;
 
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::bail;
 use clap::Args;
 use hydrascale_api_types::Endpoint;
 use hydrascale_api_types::undo::{KeptChange, RestoredNode, UNDO, UndoRequest, UndoResponse};
-use hydrascale_config::{OutputForm, parse_prometheus_duration};
-use hydrascale_net::clock;
+use hydrascale_config::OutputForm;
 use hydrascale_types::Timestamp;
 use serde::Serialize;
 
 use crate::context::Context;
+use crate::time;
 
 pub use self::deleted::RestoreArgs;
 
@@ -30,21 +30,11 @@ pub struct UndoArgs {
     #[arg(long, requires = "since")]
     actor: Option<String>,
     /// Start of the actor's changes: an age such as 30m, or a time in RFC 3339 format
-    #[arg(long, value_name = "TIME", value_parser = parse_since)]
+    #[arg(long, value_name = "TIME", value_parser = time::parse_past)]
     since: Option<Timestamp>,
     /// Leave out the changes with a conflict, instead of changing nothing
     #[arg(long)]
     skip_conflicts: bool,
-}
-
-fn parse_since(text: &str) -> anyhow::Result<Timestamp> {
-    match parse_prometheus_duration(text) {
-        Ok(age) => Ok(clock::now().saturating_sub(age).max(Timestamp::from_unix_ms(0))),
-        Err(_) => text
-            .parse()
-            .ok()
-            .context("use an age such as 30m, or a time such as 2027-01-31T09:30:00Z"),
-    }
 }
 
 /// Runs the command.
