@@ -13,7 +13,7 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use hydrascale_api_types::Route;
-use hydrascale_cluster::{Attempt, AuditEvent, ProposeError};
+use hydrascale_cluster::{Attempt, AuditEvent, Limit, ProposeError};
 use hydrascale_proto::state::v1::Done;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::{Part, State};
@@ -71,6 +71,11 @@ impl Call {
         };
         let event = self.event.clone();
         Box::pin(copy.apply(self.now(), move |sandbox| sandbox.apply_for(caller, op, &event))).await
+    }
+
+    /// Counts a request that has stopped at a limit.
+    pub(super) fn count_limit(&self, limit: Limit) {
+        self.api.cluster.metrics().limit_hit(limit);
     }
 
     /// Sets the audit target of the following proposals. The default describes the path.

@@ -56,6 +56,8 @@ pub enum Limit {
     RestoreBytes,
     /// Work of the comparison or the follow-up jobs of a dry run
     DryRunWork,
+    /// `report_steps` or `report_bytes` of an access report
+    AccessReport,
     /// `READS_MAX` or `FIRST_READS_MAX`; the read is only delayed
     Reads,
     /// `LOOKUPS_MAX` of an HTTP client; the lookup is only delayed

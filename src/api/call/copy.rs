@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use hydrascale_cluster::{Attempt, Limit, ProposeError, Sandbox};
+use hydrascale_cluster::{Attempt, ProposeError, Sandbox};
 use hydrascale_netmap::NetmapInput;
 use hydrascale_proto::state::v1::{Done, Refusal};
 use hydrascale_types::Timestamp;
@@ -34,11 +34,6 @@ impl Call {
         let copy = Arc::new(StateCopy { original, original_input, current });
         let attempt = Attempt::current(&self.api.cluster, state);
         (Self { attempt, copy: Some(Arc::clone(&copy)), ..self.clone() }, copy)
-    }
-
-    /// Counts a dry run that has stopped at its limit.
-    pub(crate) fn count_incomplete_dry_run(&self) {
-        self.api.cluster.metrics().limit_hit(Limit::DryRunWork);
     }
 
     /// Returns true if the commands of this call change only a copy of the state.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hydrascale_api_types::Permission::Write;
 use hydrascale_api_types::dry_run::DryRun;
-use hydrascale_cluster::Sandbox;
+use hydrascale_cluster::{Limit, Sandbox};
 use hydrascale_netmap::effects::{Comparison, Risk};
 use hydrascale_netmap::{NetmapConfig, NetmapInput};
 use hydrascale_proto::state::v1::AuditRow;
@@ -76,7 +76,7 @@ impl Outcome {
             effects.risks.push(Risk { code: "incomplete".to_owned(), text });
         }
         if effects.incomplete {
-            call.count_incomplete_dry_run();
+            call.count_limit(Limit::DryRunWork);
         }
         let needed = call.route().dry_run_response;
         let is_hidden = needed.is_some_and(|rights| !call.caller().rights().covers(rights));

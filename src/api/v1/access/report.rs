@@ -2,7 +2,8 @@
 
 use hydrascale_api_types::NoBody;
 use hydrascale_api_types::access::ReportResponse;
-use hydrascale_policy::explain::{ReportQuery, access_report};
+use hydrascale_cluster::Limit;
+use hydrascale_policy::explain::{ReportError, ReportQuery, access_report};
 use hydrascale_state::rights::{Area, Rights};
 
 use crate::blocking::run_blocking;
@@ -25,5 +26,8 @@ pub(super) async fn get(call: Call, _: Path<0>, _: NoBody) -> ApiResult<ReportRe
     let now = call.now();
     let report =
         run_blocking(move || access_report(&input.engine, &input.state, &query, now)).await?;
+    if matches!(report, Err(ReportError::TooLarge(_))) {
+        call.count_limit(Limit::AccessReport);
+    }
     report.map(ReportResponse).map_err(|error| ApiError::bad_request(error.to_string()).at("query"))
 }
