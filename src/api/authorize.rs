@@ -41,7 +41,7 @@ pub(super) async fn run(
     let target = describe_target(attempt, action, parameters.as_ref());
     let source = request.extensions().get::<ClientAddress>();
     let is_dry_run = dry_run::is_requested(route, request.extensions());
-    let event = AuditEvent {
+    let mut event = AuditEvent {
         actor: caller.name.clone(),
         source: source.map(|address| address.0),
         action: action.to_owned(),
@@ -68,14 +68,18 @@ pub(super) async fn run(
         return response;
     }
     let status = response.status();
-    match response.extensions().get::<ApiError>() {
+    let refusal = response.extensions().get::<ApiError>();
+    if let Some(target) = refusal.and_then(|error| error.audit_target.as_ref()) {
+        event.target.clone_from(target);
+    }
+    match refusal {
         // Like a read, a dry run is recorded only if its caller lacks a right.
         Some(error) if is_dry_run && error.kind() == ErrorKind::Forbidden => {
             cluster.audit_refusal(event, &format!("in a dry run: {error}"));
         }
         _ if is_dry_run => {}
         Some(error) if error.is_audited_with_text() => {
-            cluster.audit_refusal(event, &error.to_string());
+            cluster.audit_refusal(event, error.summary());
         }
         _ if permission.has_effect()
             && status == StatusCode::NOT_FOUND

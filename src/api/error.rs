@@ -86,6 +86,8 @@ pub(super) struct ApiError {
     is_precondition: bool,
     /// True if the audit log gets the text: no address is left, or a valid name is taken.
     has_safe_text: bool,
+    /// Target of the audit record, for a request whose path names none.
+    pub(super) audit_target: Option<String>,
     /// New effects of a request whose fingerprint is outdated.
     pub(super) dry_run: Option<Box<DryRun>>,
 }
@@ -103,6 +105,7 @@ impl ApiError {
             location: None,
             is_precondition: false,
             has_safe_text: false,
+            audit_target: None,
             dry_run: None,
         }
     }
@@ -142,6 +145,16 @@ impl ApiError {
     pub(super) fn audit_conflict(mut self) -> Self {
         self.has_safe_text |= self.kind == ErrorKind::Conflict;
         self
+    }
+
+    /// Sets the target of the refusal's audit record, which must repeat only validated input.
+    pub(super) fn with_audit_target(self, target: &str) -> Self {
+        Self { audit_target: Some(target.to_owned()), ..self }
+    }
+
+    /// Returns the first line of the text, without the list that may follow it.
+    pub(super) fn summary(&self) -> &str {
+        self.detail.lines().next().unwrap_or_default()
     }
 
     /// Returns true if the audit log gets the text, which repeats no input of the request.

@@ -67,7 +67,8 @@ async fn revert(
     let planner = call.clone();
     let plan =
         run_blocking(move || Plan::new(&planner, &caller, &state, select(&state)?)).await??;
-    check(&plan, skip_conflicts)?;
+    check(&plan, skip_conflicts)
+        .map_err(|error| error.audit_conflict().with_audit_target(&plan.target))?;
     call.set_target(plan.target);
     propose_all(&call, plan.commands).await?;
     Ok(plan.response)

@@ -53,6 +53,18 @@ async fn a_policy_whose_tests_would_fail_is_a_conflict() {
     assert_eq!(tailnet.cluster.state().node_count(), 0);
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_record_of_a_refused_undo_has_its_target_and_its_reason() {
+    let tailnet = tailnet().await;
+    tailnet.ok("DELETE", "/node/1", json!({})).await;
+    tailnet.ok("POST", "/node/3/rename/laptop", json!({})).await;
+    expect_error(&tailnet, "/deleted/node/restore", json!({"ids": ["1"]}), 409, "laptop").await;
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    let page = tailnet.ok("GET", "/audit?result=refused", json!({})).await;
+    assert_eq!(page["records"][0]["target"], "node 1 (laptop)");
+    assert!(page["records"][0]["reason"].to_string().contains("conflicts"), "{page}");
+}
+
 #[tokio::test]
 async fn a_policy_from_a_file_is_left_alone() {
     let mut tailnet = tailnet().await;
