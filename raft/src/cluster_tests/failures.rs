@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::harness::{HANG, TestCluster, TestReplica, add, voters};
-use crate::{FreeSpace, ReplicaConfig, Status};
+use crate::{FreeSpace, MemberStatus, ReplicaConfig, Status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dead_leader_is_replaced_and_catches_up_when_it_is_back() {
@@ -169,7 +169,11 @@ async fn a_leader_whose_disk_is_nearly_full_hands_over_to_a_voter_with_room() {
 async fn replicas_stay_ready_and_commit_while_all_disks_are_nearly_full() {
     let cluster = TestCluster::three().await;
     cluster.running().for_each(fill_disk);
-    let is_ready = |now: &Status| now.is_short_of_space() && now.fault().is_none();
+    // A member that has not been probed yet can still report its former space.
+    let is_ready = |now: &Status| {
+        let is_low = |member: &MemberStatus| member.disk().is_some_and(FreeSpace::is_low);
+        now.members.iter().all(is_low) && now.is_short_of_space() && now.fault().is_none()
+    };
     cluster.until_all("ready with little space", is_ready).await;
     for replica in cluster.running() {
         assert!(replica.replica().is_short_of_space());
