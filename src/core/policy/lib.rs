@@ -33,6 +33,7 @@ mod services;
 mod sets;
 mod translate;
 mod visibility;
+mod widening;
 
 #[cfg(test)]
 mod conformance;
@@ -70,3 +71,4 @@ pub use self::selector::owner::Owner;
 pub use self::selector::{Autogroup, LocatedSelector, Role, Selector};
 pub use self::services::{HostApproval, HostedService};
 pub use self::translate::Translation;
+pub use self::widening::Widening;

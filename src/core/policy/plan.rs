@@ -7,7 +7,7 @@
 //! `filter` reduces this list to the rules that concern a node, and `visibility` derives the peers
 //! of a node from the links between terms.
 
-mod normalized_rule;
+pub(crate) mod normalized_rule;
 mod planner;
 mod rule;
 pub(crate) mod term;

@@ -118,6 +118,23 @@ impl fmt::Display for Autogroup {
     }
 }
 
+impl fmt::Display for Selector {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Any => f.write_str("*"),
+            Self::Domain(domain) => write!(f, "user:*@{domain}"),
+            Self::Auto(autogroup) => write!(f, "{autogroup}"),
+            Self::Prefix(prefix) => write!(f, "{prefix}"),
+            Self::User(name)
+            | Self::Group(name)
+            | Self::Tag(name)
+            | Self::Service(name)
+            | Self::IpSet(name)
+            | Self::Host(name) => f.write_str(name),
+        }
+    }
+}
+
 /// Reason why a string is not a valid selector.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum SelectorError {

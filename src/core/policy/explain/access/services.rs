@@ -91,7 +91,7 @@ impl Services {
         self.names.len() * NAME_RANGES + self.ports.values().map(Vec::len).sum::<usize>()
     }
 
-    pub(super) fn intersects(&self, other: &Self) -> bool {
+    pub(crate) fn intersects(&self, other: &Self) -> bool {
         !self.names.is_disjoint(&other.names)
             || self.ports.iter().any(|(protocol, ports)| {
                 other.ports.get(protocol).is_some_and(|others| overlap(ports, others))
