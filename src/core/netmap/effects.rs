@@ -9,6 +9,7 @@ mod parts;
 mod potential;
 mod reader;
 mod risks;
+mod rules;
 mod side;
 mod ssh;
 #[cfg(test)]
@@ -32,11 +33,13 @@ use self::nodes::NodeEvent;
 use self::parts::Parts;
 use self::potential::PotentialDiff;
 use self::reader::Reader;
+use self::rules::RuleDiff;
 use self::side::Side;
 pub use self::types::{
     AccessChange, Effects, Ends, HostChange, Listing, NetmapChange, NodeEffect, Potential, Risk,
 };
 use self::view::View;
+use crate::dns::DnsSettings;
 use crate::node::NodeContext;
 use crate::{NetmapConfig, NetmapInput};
 
@@ -51,9 +54,11 @@ pub struct Comparison {
     inputs: [NetmapInput; 2],
     access: AccessDiff,
     potential: PotentialDiff,
+    rules: RuleDiff,
     hosts: Vec<HostDiff>,
     nodes: Vec<(NodeEvent, NodeId)>,
     parts: Parts,
+    has_magic_dns: [bool; 2],
     is_incomplete: bool,
 }
 
@@ -101,18 +106,20 @@ impl Comparison {
         }
         parts.add_settings(contexts, &access.cohorts, meter);
         parts.add_nodes(contexts);
-        let potential = if reader.reads(Area::Policy) {
-            PotentialDiff::of(&sides, meter)
+        let (potential, rules) = if reader.reads(Area::Policy) {
+            (PotentialDiff::of(&sides, meter), RuleDiff::of(inputs, meter))
         } else {
-            PotentialDiff::default()
+            (PotentialDiff::default(), RuleDiff::default())
         };
         Self {
             inputs: inputs.map(NetmapInput::clone),
             access,
             potential,
+            rules,
             hosts,
             nodes: nodes::compare(&sides),
             parts,
+            has_magic_dns: inputs.map(|input| DnsSettings::of(&config.dns, &input.state).magic_dns),
             is_incomplete: meter.is_exceeded(),
         }
     }

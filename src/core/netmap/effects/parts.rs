@@ -32,6 +32,17 @@ pub(super) enum Part {
 }
 
 impl Part {
+    /// Returns its name for people, which similar parts share.
+    pub(super) const fn topic(&self) -> &'static str {
+        match self {
+            Self::Peers | Self::Filter | Self::SshPolicy | Self::Routes => "peers, routes or rules",
+            Self::Profile | Self::NodeField(_) => "device details",
+            Self::Dns(_) => "DNS settings",
+            Self::Attribute(_) => "client features",
+            Self::Shared(name) => name,
+        }
+    }
+
     /// Returns the area that a caller must be able to read.
     pub(super) const fn area(&self) -> Area {
         match self {

@@ -64,7 +64,7 @@ impl PotentialDiff {
         let access = AccessDiff::of(&extended, NodeId(FIRST_ID), &mut Parts::default(), meter);
         let mut gains: BTreeMap<CohortNo, BTreeSet<usize>> = BTreeMap::new();
         for (index, row) in access.rows.iter().enumerate() {
-            let is_gain = matches!(row.direction, Direction::Gained | Direction::DormantGained);
+            let is_gain = row.direction == Direction::Gained;
             for source in row.from.cohorts.iter().filter(|_| is_gain) {
                 gains.entry(*source).or_default().insert(index);
             }
@@ -76,7 +76,9 @@ impl PotentialDiff {
                 // What every member gains needs no group and no tag.
                 let common = gains_of(id_of(0, conforms)).filter(|_| offer.opening.is_some());
                 let own = gains_of(id_of(number, conforms)).into_iter().flatten().copied();
-                rows.extend(own.filter(|row| common.is_none_or(|common| !common.contains(row))));
+                rows.extend(own.filter(|row| {
+                    common.is_none_or(|common| !is_covered(*row, common, &access.rows, meter))
+                }));
             }
             offer.reach = reach(rows.iter().filter_map(|index| access.rows.get(*index)), meter);
         }
@@ -170,6 +172,29 @@ fn with_stand_ins(sides: &[Side; 2], identities: &[[Option<Identity>; 2]]) -> [S
         }
     }
     [sides[0].with_stand_ins(&stand_ins[0]), sides[1].with_stand_ins(&stand_ins[1])]
+}
+
+/// Returns true if the rows at `others` together give all that the row at `index` gives.
+fn is_covered(index: usize, others: &BTreeSet<usize>, rows: &[Row], meter: &Meter) -> bool {
+    let Some(row) = rows.get(index).filter(|_| !others.contains(&index) && !meter.is_exceeded())
+    else {
+        return true;
+    };
+    let Group { cohorts, networks } = &row.to;
+    let wider =
+        Vec::from_iter(others.iter().filter_map(|other| rows.get(*other)).filter(|other| {
+            meter.add(
+                8 * (row.services.ranges() + cohorts.len())
+                    + networks.len() * other.to.networks.len(),
+            );
+            row.services.beyond(&other.services).is_none()
+        }));
+    cohorts
+        .iter()
+        .all(|cohort| wider.iter().any(|other| other.to.cohorts.binary_search(cohort).is_ok()))
+        && networks
+            .iter()
+            .all(|network| wider.iter().any(|other| other.to.networks.contains(network)))
 }
 
 /// Returns the destinations of some rows, by their services.

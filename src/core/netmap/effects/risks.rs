@@ -1,10 +1,11 @@
-//! The effects that a person should confirm.
+//! The effects that a person should confirm. A risk names the danger; the lists have the details.
 
 use std::collections::BTreeSet;
 
 use hydrascale_policy::inbound::Services;
 use hydrascale_policy::{Holder, Opening};
 use hydrascale_state::rights::{Area, Rights};
+use hydrascale_types::NodeId;
 
 use super::access::{Direction, Group, Row};
 use super::cohorts::{Cohort, CohortNo};
@@ -13,63 +14,141 @@ use super::nodes::NodeEvent;
 use super::parts::Part;
 use super::potential::{Cause, Offer};
 use super::view::View;
-use super::{Risk, ssh};
+use super::{Risk, rules, ssh};
 
 /// Maximum number of nodes that a routine change disconnects: the devices of one person.
 const ROUTINE_NODES_MAX: usize = 5;
-/// DNS settings in which a mistake stops all lookups, or all lookups of nodes.
-const RESOLVER_SETTINGS: [&str; 3] = ["Resolvers", "FallbackResolvers", "Proxied"];
+/// DNS settings in which a mistake stops all lookups.
+const RESOLVER_SETTINGS: [&str; 2] = ["Resolvers", "FallbackResolvers"];
+
+/// Code of a risk, with its text if the change has it.
+type Check = (&'static str, Option<String>);
 
 impl View<'_> {
     pub(super) fn risks(&self) -> Vec<Risk> {
-        let (reader, changes_policy) = (self.reader, self.all.changes_policy());
-        let hosts = |is_wanted: fn(HostEvent) -> bool| {
-            let found = self.hosts.iter().filter(|diff| is_wanted(diff.event));
-            summary(found, |diff| reader.host_change(diff).text)
-        };
-        let nodes = |wanted: NodeEvent| {
-            let found = self.nodes.iter().filter(|(event, _)| *event == wanted);
-            summary(found, |(event, id)| reader.node_effect(*event, *id).text)
-        };
-        let changes_groups = self.all.changes_groups();
-        let offers =
-            self.offers.iter().filter(|offer| is_risky(offer, changes_policy, changes_groups));
-        let cohorts = &self.all.potential.cohorts;
-        let events = self.nodes.iter();
-        let cut = events
-            .filter(|(event, _)| matches!(event, NodeEvent::Removed | NodeEvent::Disabled))
-            .count();
         let open = "the policy has no rules, so every node can reach every other node";
         let unknown = "the policy is too large to compare completely, so effects can be missing";
-        let all = [
+        let mut all = vec![
             ("open_tailnet", self.opens_tailnet().then(|| open.to_owned())),
             ("incomplete", self.is_incomplete().then(|| unknown.to_owned())),
-            ("last_host", hosts(|event| event == HostEvent::LastHost)),
-            ("takeover", hosts(|event| matches!(event, HostEvent::Takeover(_)))),
-            ("owner_lost", nodes(NodeEvent::OwnerLost)),
-            ("published", nodes(NodeEvent::Published)),
-            ("restored", nodes(NodeEvent::Restored)),
+        ];
+        all.extend(self.host_risks());
+        all.extend(self.node_risks());
+        all.extend(self.setting_risks());
+        all.extend(self.access_risks());
+        let found = all.into_iter();
+        found.filter_map(|(code, text)| Some(Risk { code: code.to_owned(), text: text? })).collect()
+    }
+
+    fn host_risks(&self) -> Vec<Check> {
+        use HostEvent::{Expiring, LastHost, LastOnlineHost, Takeover};
+        let hosts = |danger: &str, is_wanted: fn(HostEvent) -> bool| {
+            let found = self.hosts.iter().filter(|diff| is_wanted(diff.event));
+            summary(found, |diff| format!("{} {danger}", diff.subject))
+        };
+        // A caller who sees only some nodes must not learn whether another router exists.
+        let routes = self
+            .disconnected()
+            .filter(|_| !self.reader.reads(Area::Devices))
+            .filter_map(|id| self.reader.node(id, 0))
+            .flat_map(|node| node.active_routes());
+        vec![
+            (
+                "last_host",
+                hosts("becomes unreachable", |event| matches!(event, LastHost | LastOnlineHost)),
+            ),
+            ("expiring", hosts("becomes unreachable later", |event| event == Expiring)),
+            ("takeover", hosts("moves to another router", |event| matches!(event, Takeover(_)))),
+            (
+                "router",
+                summary(routes, |route| format!("{route} loses a router, which may be its last")),
+            ),
+        ]
+    }
+
+    fn node_risks(&self) -> Vec<Check> {
+        let nodes = |wanted: NodeEvent, danger: &str| {
+            let found = self.nodes.iter().filter(|(event, _)| *event == wanted);
+            summary(found, |(_, id)| format!("{} {danger}", self.reader.node_name(*id)))
+        };
+        let cut = self.disconnected().count();
+        let restores = self.nodes.iter().any(|(event, _)| *event == NodeEvent::Restored);
+        vec![
+            ("owner_lost", nodes(NodeEvent::OwnerLost, "is taken away from its user")),
+            ("published", nodes(NodeEvent::Published, "becomes public")),
+            (
+                "restored",
+                restores.then(|| {
+                    "deleted devices return; check that none is lost or stolen".to_owned()
+                }),
+            ),
             (
                 "many_nodes",
                 (cut > ROUTINE_NODES_MAX).then(|| format!("{cut} nodes are disconnected")),
             ),
-            (
-                "role",
-                summary(self.promoted_users().into_iter(), |name| {
-                    format!("{name} gains administrative rights")
-                }),
-            ),
-            (
-                "dns",
-                self.changes_resolvers().then(|| "most nodes get other DNS resolvers".to_owned()),
-            ),
+        ]
+    }
+
+    fn setting_risks(&self) -> Vec<Check> {
+        let promoted = self.promoted_users().into_iter();
+        let no_relay = "no relay is left, so nodes without a direct path cannot connect";
+        let mut all = vec![
+            ("role", summary(promoted, |name| format!("{name} gains administrative rights"))),
+            ("dns", self.dns_risk().map(str::to_owned)),
+            ("last_relay", self.removes_last_relay().then(|| no_relay.to_owned())),
+            ("lockout", rules::lockout(self.reader)),
             ("weaker_ssh", summary(self.weakened_ssh().iter(), String::clone)),
-            ("wide_gain", self.wide_change(Direction::Gained, changes_policy)),
-            ("wide_loss", self.wide_change(Direction::Lost, changes_policy)),
-            ("potential", summary(offers, |offer| reader.potential(offer, cohorts).text)),
         ];
-        let found = all.into_iter();
-        found.filter_map(|(code, text)| Some(Risk { code: code.to_owned(), text: text? })).collect()
+        let settings = rules::weakened_settings(self.reader).into_iter();
+        all.extend(settings.map(|text| ("weaker_setting", Some(text))));
+        all
+    }
+
+    /// Returns one risk for gains, the most immediate, and one for losses.
+    fn access_risks(&self) -> Vec<Check> {
+        let (changes_policy, changes_groups) =
+            (self.all.changes_policy(), self.all.changes_groups());
+        let is_wide = |direction| self.is_wide_change(direction, changes_policy, changes_groups);
+        let gains = [
+            (
+                "wide_gain",
+                is_wide(Direction::Gained),
+                "the gained access covers many nodes or gives full control",
+            ),
+            (
+                "potential",
+                self.offers.iter().any(|offer| is_risky(offer, changes_policy, changes_groups)),
+                "more access could be gained without another change of the policy",
+            ),
+            (
+                "wider_rule",
+                self.widenings().iter().any(rules::is_risky),
+                "a rule becomes very broad, or loses a condition",
+            ),
+        ];
+        let loss = (
+            "wide_loss",
+            is_wide(Direction::Lost),
+            "connections that rely on the lost access will fail",
+        );
+        let gain = gains.into_iter().find(|(_, applies, _)| *applies);
+        let both = gain.into_iter().chain([loss]);
+        both.map(|(code, applies, text)| (code, applies.then(|| text.to_owned()))).collect()
+    }
+
+    fn disconnected(&self) -> impl Iterator<Item = NodeId> {
+        let events = self.nodes.iter();
+        events
+            .filter(|(event, _)| matches!(event, NodeEvent::Removed | NodeEvent::Disabled))
+            .map(|(_, id)| *id)
+    }
+
+    fn removes_last_relay(&self) -> bool {
+        let has_relay = self.all.inputs.each_ref().map(|input| {
+            let regions = input.derp_map().regions.unwrap_or_default();
+            regions.values().flat_map(|region| &region.nodes).any(|relay| !relay.stun_only)
+        });
+        has_relay == [true, false] && self.reader.reads(Area::Policy)
     }
 
     pub(super) fn opens_tailnet(&self) -> bool {
@@ -94,17 +173,30 @@ impl View<'_> {
         if self.reader.reads(Area::Policy) { ssh::weakened(&self.all.inputs) } else { Vec::new() }
     }
 
-    fn changes_resolvers(&self) -> bool {
-        self.parts.iter().any(|(part, nodes)| {
+    fn dns_risk(&self) -> Option<&'static str> {
+        if !self.reader.reads(Area::Dns) {
+            return None;
+        }
+        if self.all.has_magic_dns == [true, false] {
+            return Some("MagicDNS is turned off, so the names of all nodes stop resolving");
+        }
+        let changes_resolvers = self.all.parts.0.iter().any(|(part, nodes)| {
             matches!(part, Part::Dns(name) if RESOLVER_SETTINGS.contains(&name.as_str()))
                 && 2 * nodes.len() > self.reader.states[0].node_count()
-        })
+        });
+        changes_resolvers.then_some("most nodes get other DNS resolvers")
     }
 
-    /// Describes a change of access that concerns most destinations, or else takes access away from
-    /// more than one person or gives them full control. Nodes that come or go do not count, nor do
-    /// networks that only get or lose a router.
-    fn wide_change(&self, direction: Direction, changes_policy: bool) -> Option<String> {
+    /// Returns true if a change of access concerns most destinations, removes a rule in use, or else
+    /// takes access away from more than one person or gives them full control. Nodes that come or go
+    /// do not count, nor do networks that only get or lose a router.
+    fn is_wide_change(
+        &self,
+        direction: Direction,
+        changes_policy: bool,
+        changes_groups: bool,
+    ) -> bool {
+        let removes_rule = direction == Direction::Lost && changes_policy && !changes_groups;
         let counts = |group: &Group| {
             self.steady(group).next().is_some() || (changes_policy && !group.networks.is_empty())
         };
@@ -112,22 +204,15 @@ impl View<'_> {
         let mut rows: Vec<&Row> = all
             .filter(|row| row.direction == direction && counts(&row.from) && counts(&row.to))
             .collect();
-        if !self.reaches_most_nodes(&rows) {
+        if !removes_rule && !self.reaches_most_nodes(&rows) {
             rows.retain(|row| direction == Direction::Lost || row.services.is_wide());
             let sources = rows.iter().flat_map(|row| self.steady(&row.from));
             let owners = BTreeSet::from_iter(sources.map(|(_, cohort)| cohort.only_owner()));
             if owners.len() == 1 && !owners.contains(&None) {
-                return None;
+                return false;
             }
         }
-        let kind = match direction {
-            Direction::Gained | Direction::DormantGained => "wide access is gained",
-            Direction::Lost | Direction::DormantLost => "access is lost",
-        };
-        let cohorts = &self.all.access.cohorts;
-        summary(rows.into_iter(), |row| {
-            format!("{kind}: {}", self.reader.access_change(row, cohorts).text)
-        })
+        !rows.is_empty()
     }
 
     fn reaches_most_nodes(&self, rows: &[&Row]) -> bool {
@@ -153,7 +238,9 @@ fn is_risky(offer: &Offer, changes_policy: bool, changes_groups: bool) -> bool {
         (Some(Opening::Request(_)), Cause::Widened) => changes_policy,
         (Some(_), Cause::Widened) => changes_policy && is_wide && !offer.holders.is_empty(),
         (None, _) => changes_policy && is_wide && !is_one_person,
-        (Some(_), Cause::Opened) => changes_policy || !is_one_person,
+        (Some(_), Cause::Opened) | (Some(Opening::Approval(_)), Cause::Joined) => {
+            changes_policy || !is_one_person
+        }
         (Some(_), Cause::Joined) => !is_one_person || (changes_policy && !changes_groups),
     }
 }

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::caller::Credential;
+use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{DnsOverrides, Nameserver, Nameservers, OverrideDns};
 use hydrascale_state::UserRole;
 use hydrascale_state::testing::{Tailnet, done_id, op};
 use serde_json::{Value, json};
@@ -125,8 +127,128 @@ fn wide_access_between_two_subnets_is_risky() {
 }
 
 #[test]
+fn a_broad_rule_is_risky_even_if_no_node_matches_it() {
+    for (src, dst, ip, shown) in [
+        ("group:new@default", "*", "*", "group:new@default -> *: all ports"),
+        ("tag:prod", "*", "*", "tag:prod -> *: all ports"),
+        ("*", "tag:prod", "*", "* -> tag:prod: all ports"),
+        ("*", "10.0.0.0/8", "*", "* -> 10.0.0.0/8: all ports"),
+        ("*", "autogroup:internet", "*", "* -> autogroup:internet: all ports"),
+        ("*", "tag:db", "tcp:22", "* -> tag:db: tcp:22"),
+    ] {
+        let effects = effects_of(tailnet(), |net| edit(net, "/grants/3", grant(src, dst, ip)));
+        assert_has(&effects, &format!("future devices that match {shown}"));
+        assert_eq!(risks(&effects), ["wider_rule"], "{shown}");
+    }
+}
+
+#[test]
+fn a_narrower_rule_is_not_a_potential_gain() {
+    let rule = grant("alice@", "192.168.1.0/24", "tcp:443");
+    assert_eq!(effects_of(tailnet(), |net| edit(net, "/grants/1", rule)).potential.total, 0);
+}
+
+#[test]
+fn a_weaker_posture_is_risky_even_if_all_nodes_met_it() {
+    for (pointer, value) in [
+        ("/grants/2", grant("group:oncall", "tag:db", "tcp:5432")),
+        ("/postures/posture:mac", json!(["node:os IN ['macos', 'ios']"])),
+    ] {
+        let effects = effects_of(tailnet(), |net| edit(net, pointer, value));
+        assert_has(
+            &effects,
+            "group:oncall -> tag:db: tcp:5432 no longer needs the same device posture",
+        );
+        assert!(effects.is_risky());
+    }
+}
+
+#[test]
+fn a_new_approver_and_the_removal_of_a_rule_in_use_are_risky() {
+    let mut net = tailnet();
+    edit(&mut net, "/groups/group:leads", json!(["alice@"]));
+    let joined = effects_of(net, |net| edit(net, "/groups/group:leads", json!(["alice@", "bob@"])));
+    assert_eq!(risks(&joined), ["potential"]);
+    let removed =
+        effects_of(tailnet(), |net| edit(net, "/grants/0", grant("tag:prod", "tag:db", "*")));
+    assert_eq!(risks(&removed), ["wide_loss"]);
+}
+
+#[test]
+fn a_request_is_not_credited_with_what_every_member_gains() {
+    let login = json!([{"action": "accept", "src": ["autogroup:member"], "dst": ["tag:db"], "users": ["root"]}]);
+    for (pointer, value) in [("/ssh", login), ("", json!({}))] {
+        let potential = effects_of(tailnet(), |net| edit(net, pointer, value)).potential;
+        assert!(potential.items.iter().all(|item| item.means != "request"), "{potential:#?}");
+    }
+}
+
+#[test]
+fn a_withdrawn_route_falls_back_to_a_wider_one() {
+    let mut net = tailnet();
+    route(&mut net, LAPTOP, "192.168.1.0/24");
+    assert_has(
+        &effects_of(net, |net| net.set_routes(LAPTOP, &[])),
+        "192.168.1.0/24 is taken over by router from laptop (route 192.168.0.0/16)",
+    );
+}
+
+#[test]
+fn an_offline_standby_or_a_later_expiry_does_not_hide_the_loss_of_a_router() {
+    let mut net = tailnet();
+    route(&mut net, DB, OFFICE);
+    net.start_replica(1);
+    net.connect(ROUTER, 1);
+    let withdrawn = effects_of(net, |net| net.set_routes(ROUTER, &[]));
+    assert_has(&withdrawn, "192.168.0.0/16 loses its last online router (offline: db)");
+    assert!(risks(&withdrawn).contains(&"last_host"));
+    assert_eq!(risks(&effects_of(tailnet(), |net| net.expire(ROUTER, Some(60_000)))), ["expiring"]);
+}
+
+#[test]
+fn the_loss_of_the_last_relay_is_risky() {
+    let relays = |regions: Value| {
+        json!({"derpMap": {"OmitDefaultRegions": true, "Regions": regions}}).to_string()
+    };
+    let mut net = tailnet();
+    net.set_policy(&relays(json!({"8": {"Nodes": [{"Name": "8a", "HostName": "far.test"}]}})));
+    assert_eq!(risks(&effects_of(net, |net| net.set_policy(&relays(json!({}))))), ["last_relay"]);
+}
+
+#[test]
+fn only_the_fields_of_an_entry_have_the_names_of_the_protocol() {
+    let effects = effects_of(tailnet(), |net| net.rename(DESK, "tower"));
+    assert_has(&effects, "device details of desk");
+    assert!(json!(effects).to_string().contains("node field Name"));
+}
+
+#[test]
+fn the_loss_of_a_name_server_or_of_magic_dns_is_risky() {
+    let set = |net: &mut Tailnet, dns: DnsOverrides| {
+        net.ok(Op::OverrideDns(OverrideDns { set: Some(dns) }));
+    };
+    let mut net = tailnet();
+    let address = net.state.node(DB).unwrap().ipv4.unwrap().to_string();
+    let servers = vec![Nameserver { address, use_with_exit_node: false }];
+    set(&mut net, DnsOverrides { global: Some(Nameservers { servers }), ..Default::default() });
+    assert_eq!(risks(&effects_of(net, |net| net.delete(DB))), ["last_host"]);
+    let off = DnsOverrides { magic_dns: Some(false), ..Default::default() };
+    assert!(effects_of(tailnet(), |net| set(net, off)).risks[0].text.ends_with("stop resolving"));
+}
+
+#[test]
+fn a_very_short_key_expiry_is_risky() {
+    let effects = effects_of(tailnet(), |net| {
+        net.ok(op::change_setting("node.expiry", Some(1000)));
+    });
+    assert_eq!(effects.risks[0].text, "nodes expire 1s after each login");
+}
+
+#[test]
 fn routine_changes_have_effects_but_no_risk() {
-    let changes: [fn(&mut Tailnet); 6] = [
+    let changes: [fn(&mut Tailnet); 8] = [
+        |net| edit(net, "/groups/group:oncall", json!(["stranger@example.org"])),
+        |net| edit(net, "/grants/0/dst", json!(["tag:db", "tag:prod"])),
         |net| net.rename(DESK, "tower"),
         |net| net.delete(LAPTOP),
         |net| net.suspend(2, true),

@@ -1,8 +1,10 @@
 //! Entries of the lists of effects, with their descriptions.
 
-use hydrascale_policy::Opening;
+use std::collections::BTreeSet;
+
 use hydrascale_policy::explain::Owners;
 use hydrascale_policy::inbound::Services;
+use hydrascale_policy::{Opening, Selector, Widening};
 use hydrascale_types::NodeId;
 
 use super::access::{Direction, Group, Row};
@@ -18,6 +20,8 @@ use super::{AccessChange, Ends, HostChange, Listing, NetmapChange, NodeEffect, P
 const NAMES_MAX: usize = 20;
 /// Maximum number of names of each list in a description.
 const WORDS_MAX: usize = 4;
+/// Maximum number of port ranges in a description.
+const PORTS_MAX: usize = 10;
 
 impl Reader<'_> {
     pub(super) fn access_change(self, row: &Row, cohorts: &Cohorts) -> AccessChange {
@@ -76,10 +80,16 @@ impl Reader<'_> {
         let role = match diff.subject {
             Subject::Route(prefix) if prefix.prefix_len() == 0 => "exit node",
             Subject::Route(_) => "router",
-            Subject::Service(_) | Subject::Name(_) => "host",
+            Subject::Service(_) | Subject::Name(_) | Subject::NameServer(_) => "host",
         };
         let (change, what) = match diff.event {
             HostEvent::LastHost => ("last_host", format!("loses its last {role} ({old})")),
+            HostEvent::LastOnlineHost => {
+                ("last_online_host", format!("loses its last online {role} (offline: {new})"))
+            }
+            HostEvent::Expiring => {
+                ("expiring", format!("loses its last {role} ({old}) when its key expires"))
+            }
             HostEvent::Takeover(route) => {
                 ("takeover", format!("is taken over by {new} from {old} (route {route})"))
             }
@@ -115,13 +125,22 @@ impl Reader<'_> {
         NodeEffect { change: change.to_owned(), node, text }
     }
 
-    pub(super) fn netmap_change(self, part: &Part, ids: &[NodeId]) -> NetmapChange {
-        let nodes = self.node_names(ids.iter());
+    pub(super) fn netmap_change(
+        self,
+        topic: &str,
+        parts: &[&(&Part, Vec<NodeId>)],
+    ) -> NetmapChange {
+        let ids = BTreeSet::from_iter(parts.iter().flat_map(|(_, ids)| ids));
+        let nodes = self.node_names(ids.into_iter());
         let text = match nodes.total {
-            0 => part.to_string(),
-            _ => format!("{part} of {}", joined(&nodes, ", ")),
+            0 => topic.to_owned(),
+            _ => format!("{topic} of {}", joined(&nodes, ", ")),
         };
-        NetmapChange { part: part.to_string(), nodes, text }
+        NetmapChange {
+            parts: names(parts.iter().map(|(part, _)| part.to_string()).collect()),
+            nodes,
+            text,
+        }
     }
 
     fn ends(self, group: &Group, cohorts: &Cohorts, side: usize) -> Ends {
@@ -138,6 +157,22 @@ impl Reader<'_> {
     fn node_names<'n>(self, ids: impl ExactSizeIterator<Item = &'n NodeId>) -> Listing<String> {
         Listing::of(ids.map(|id| self.node_name(*id)), NAMES_MAX)
     }
+}
+
+pub(super) fn wider_rule(widening: &Widening) -> Potential {
+    let name = |selector: &Selector| selector.to_string().chars().take(120).collect::<String>();
+    let who = Listing::of(widening.from.iter().map(name), NAMES_MAX);
+    let access = format!("{}: {}", name(&widening.to), permits_text(&permits(&widening.services)));
+    let rule = format!("{} -> {access}", joined(&who, ", "));
+    let text = match widening.lifted {
+        Some(condition) => format!("{rule} no longer needs the same {condition}"),
+        None => format!("future devices that match {rule}"),
+    };
+    Potential { who, access: names(vec![access]), ..rule_entry(text) }
+}
+
+pub(super) fn rule_entry(text: String) -> Potential {
+    Potential { means: "rule".to_owned(), text, ..Potential::default() }
 }
 
 /// Returns the name and the subject of an opening, and what its holders do to use it.
@@ -157,7 +192,9 @@ fn means(opening: Option<&Opening>) -> (&'static str, String, String) {
         Some(Opening::Service(name)) => {
             ("service", name.clone(), format!("host {name} without approval"))
         }
-        Some(Opening::AllTags) => ("tag", "*".to_owned(), "assign every tag".to_owned()),
+        Some(Opening::AllTags) => {
+            ("tag", "*".to_owned(), "give any tag to a device, and so get its access".to_owned())
+        }
         Some(Opening::Tag(tag)) => ("tag", tag.clone(), format!("assign {tag}")),
     }
 }
@@ -173,7 +210,11 @@ fn permits(services: &Services) -> Listing<String> {
 fn permits_text(permits: &Listing<String>) -> String {
     let words =
         permits.items.iter().map(|item| if item == "*" { "all ports" } else { item.as_str() });
-    joined(&Listing { items: words.map(str::to_owned).collect(), total: permits.total }, ", ")
+    first_words(
+        &Listing { items: words.map(str::to_owned).collect(), total: permits.total },
+        PORTS_MAX,
+        ", ",
+    )
 }
 
 fn ends_text(ends: &Ends) -> String {
@@ -188,9 +229,12 @@ fn ends_text(ends: &Ends) -> String {
 }
 
 fn joined(list: &Listing<String>, separator: &str) -> String {
-    let first =
-        Vec::from_iter(list.items.iter().take(WORDS_MAX).map(String::as_str)).join(separator);
-    match list.total.saturating_sub(WORDS_MAX) {
+    first_words(list, WORDS_MAX, separator)
+}
+
+fn first_words(list: &Listing<String>, max: usize, separator: &str) -> String {
+    let first = Vec::from_iter(list.items.iter().take(max).map(String::as_str)).join(separator);
+    match list.total.saturating_sub(max) {
         0 => first,
         more => format!("{first} and {more} more"),
     }

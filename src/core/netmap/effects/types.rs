@@ -16,7 +16,8 @@ pub struct Effects {
     pub potential: Listing<Potential>,
     /// Routes, services and DNS names that get other hosts.
     pub hosts: Listing<HostChange>,
-    /// Nodes that are added or removed, or change their owner or status.
+    /// Nodes that are added or removed, or change their owner or status. The response of an undo lists
+    /// those that return.
     pub nodes: Listing<NodeEffect>,
     /// Parts of netmaps that change.
     pub netmaps: Listing<NetmapChange>,
@@ -116,11 +117,11 @@ pub struct Ends {
 }
 
 /// Something that users or tagged nodes can obtain without another change of the policy.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Potential {
-    /// `request`, `approval`, `tag`, `route`, `service`, `first_node` or `ssh`.
+    /// `request`, `approval`, `tag`, `route`, `service`, `first_node`, `ssh` or `rule`.
     pub means: String,
-    /// Group, tag, prefix or service; empty for `first_node` and `ssh`.
+    /// Group, tag, prefix or service; empty for `first_node`, `ssh` and `rule`.
     pub subject: String,
     /// Users and tags.
     pub who: Listing<String>,
@@ -133,9 +134,9 @@ pub struct Potential {
 /// Change of the nodes that serve a route, a service or a DNS name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostChange {
-    /// `last_host`, `takeover`, `first_host` or `other_hosts`.
+    /// `last_host`, `last_online_host`, `expiring`, `takeover`, `first_host` or `other_hosts`.
     pub change: String,
-    /// Prefix, `svc:NAME` or DNS name.
+    /// Prefix, `svc:NAME`, DNS name or `name server ADDRESS`.
     pub subject: String,
     /// Names of the hosts before the change.
     pub before: Listing<String>,
@@ -148,7 +149,7 @@ pub struct HostChange {
 /// Change of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeEffect {
-    /// `owner_lost`, `published`, `removed`, `disabled`, `restored`, `added`, `enabled`,
+    /// `owner_lost`, `published`, `removed`, `disabled`, `added`, `enabled`,
     /// `owner_changed`, `renamed` or `unpublished`.
     pub change: String,
     /// Name of the node.
@@ -157,11 +158,11 @@ pub struct NodeEffect {
     pub text: String,
 }
 
-/// Part of a netmap that changes for some nodes, or in their entries at their peers.
+/// Similar parts of a netmap that change for some nodes, or in their entries at their peers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NetmapChange {
     /// Such as `packet filter`, `DNS setting Resolvers` or `attribute funnel`.
-    pub part: String,
+    pub parts: Listing<String>,
     /// Names of the nodes.
     pub nodes: Listing<String>,
     /// Description.

@@ -2,7 +2,9 @@
 //! from this part alone.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
+use hydrascale_policy::Widening;
 use hydrascale_state::Authority;
 use hydrascale_state::rights::Area;
 use hydrascale_types::NodeId;
@@ -15,7 +17,9 @@ use super::nodes::NodeEvent;
 use super::parts::Part;
 use super::potential::Offer;
 use super::reader::Reader;
-use super::{Comparison, Effects, Listing, Potential};
+use super::rules::weakened_settings;
+use super::text::{rule_entry, wider_rule};
+use super::{Comparison, Effects, Listing, NetmapChange, Potential};
 
 /// Maximum number of entries in each list of effects.
 const ENTRIES_MAX: usize = 50;
@@ -90,14 +94,16 @@ impl<'a> View<'a> {
             let rows = Vec::from_iter(self.rows.iter().filter(|row| row.direction == direction));
             listed(&rows, |row| reader.access_change(row, &all.access.cohorts))
         });
+        let nodes =
+            Vec::from_iter(self.nodes.iter().filter(|(event, _)| *event != NodeEvent::Restored));
         Effects {
             risks: self.risks(),
             gained,
             lost,
             potential: self.potential(),
             hosts: listed(&self.hosts, |diff| reader.host_change(diff)),
-            nodes: listed(&self.nodes, |(event, id)| reader.node_effect(*event, *id)),
-            netmaps: listed(&self.parts, |(part, nodes)| reader.netmap_change(part, nodes)),
+            nodes: listed(&nodes, |(event, id)| reader.node_effect(*event, *id)),
+            netmaps: self.netmaps(),
             incomplete: self.is_incomplete(),
             filtered: !AREAS.iter().all(|area| reader.reads(*area)),
             fingerprint: self.fingerprint(),
@@ -112,8 +118,37 @@ impl<'a> View<'a> {
         let offers =
             self.offers.iter().map(|offer| reader.potential(offer, &all.potential.cohorts));
         let logins = dormant.iter().map(|row| reader.dormant_login(row, &all.access.cohorts));
-        let items = offers.chain(logins).take(ENTRIES_MAX).collect();
-        Listing { items, total: self.offers.len() + dormant.len() }
+        let (widenings, assignments) = (self.widenings(), self.assignments());
+        let rules =
+            widenings.iter().map(wider_rule).chain(assignments.iter().cloned().map(rule_entry));
+        Listing {
+            items: offers.chain(rules).chain(logins).take(ENTRIES_MAX).collect(),
+            total: self.offers.len() + widenings.len() + assignments.len() + dormant.len(),
+        }
+    }
+
+    pub(super) fn widenings(&self) -> &[Widening] {
+        if self.reader.reads(Area::Policy) { &self.all.rules.widenings } else { &[] }
+    }
+
+    /// Returns new members, owners and the like, unless their gains are shown instead.
+    fn assignments(&self) -> &[String] {
+        let has_gains = !self.offers.is_empty()
+            || self.rows.iter().any(|row| row.direction == Direction::Gained);
+        if self.reader.reads(Area::Policy) && !has_gains {
+            &self.all.rules.assignments
+        } else {
+            &[]
+        }
+    }
+
+    fn netmaps(&self) -> Listing<NetmapChange> {
+        let mut topics: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+        for entry in &self.parts {
+            topics.entry(entry.0.topic()).or_default().push(entry);
+        }
+        let changes = topics.iter().map(|(topic, parts)| self.reader.netmap_change(topic, parts));
+        Listing::of(changes, ENTRIES_MAX)
     }
 
     /// The limit is reached because of the policy, so only its readers learn of it.
@@ -148,12 +183,15 @@ impl<'a> View<'a> {
         // a new node does not alter a change that concerns all.
         let steady = self.parts.iter().filter(|(part, _)| **part != Part::Routes);
         let parts = steady.map(|(part, _)| json!(part.to_string()));
-        let entries = rows.chain(offers).chain(hosts).chain(nodes).chain(parts);
+        let rules = self.widenings().iter().map(|widening| json!(format!("{widening:?}")));
+        let entries = rows.chain(offers).chain(rules).chain(hosts).chain(nodes).chain(parts);
         let flags = json!([
             self.is_incomplete(),
             self.opens_tailnet(),
             self.promoted_users(),
-            self.weakened_ssh()
+            self.weakened_ssh(),
+            weakened_settings(reader),
+            self.assignments()
         ]);
         let hashes = entries.chain([flags]).map(|entry| hash(&entry.to_string()));
         format!("{:016x}", hashes.fold(0, u64::wrapping_add))

@@ -65,7 +65,7 @@ pub enum Limit {
 
 impl Limit {
     /// Returns true if `value` is at least as strict as `limit`.
-    pub(crate) const fn allows(self, value: u64, limit: u64) -> bool {
+    pub const fn allows(self, value: u64, limit: u64) -> bool {
         match self {
             Self::Free => true,
             Self::Maximum => limit == 0 || (value != 0 && value <= limit),
