@@ -22,6 +22,8 @@ pub struct DryRun {
     pub effects: Effects,
     /// Fields that would change, as in the audit log.
     pub changes: Vec<FieldChange>,
+    /// The changed fields as lines for people, without the nodes that come or go.
+    pub summary: Vec<String>,
     /// True if further fields would change.
     pub more_changes: bool,
     /// Warnings of the request, and approvals that it leaves in place.

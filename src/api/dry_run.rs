@@ -9,6 +9,7 @@
 mod changes;
 mod mistakes;
 mod outcome;
+mod summary;
 
 use axum::Json;
 use axum::body::{Body, to_bytes};

@@ -1,6 +1,5 @@
 //! Text of a preview.
 
-use hydrascale_api_types::audit::FieldChange;
 use hydrascale_api_types::dry_run::DryRun;
 
 /// Number of changed fields that are shown. The other sections summarise a larger change.
@@ -8,12 +7,12 @@ const FIELDS_MAX: usize = 8;
 
 /// Describes what a write would do. The risks are last, next to the question that follows.
 pub(crate) fn render(dry_run: &DryRun) -> String {
-    let DryRun { effects, changes, .. } = dry_run;
+    let DryRun { effects, summary, .. } = dry_run;
     let mut lines = Vec::new();
-    if !changes.is_empty() {
+    if !summary.is_empty() {
         lines.push("Changes:".to_owned());
-        lines.extend(changes.iter().take(FIELDS_MAX).map(field));
-        if dry_run.more_changes || changes.len() > FIELDS_MAX {
+        lines.extend(summary.iter().take(FIELDS_MAX).map(|line| format!("  {line}")));
+        if dry_run.more_changes || summary.len() > FIELDS_MAX {
             lines.push("  and more".to_owned());
         }
     }
@@ -32,7 +31,7 @@ pub(crate) fn render(dry_run: &DryRun) -> String {
     } else if effects.filtered {
         lines.push("Effects that you may not read are left out.".to_owned());
     } else if effects.is_empty() {
-        lines.push("No effect on access, routes or names.".to_owned());
+        lines.push("Current nodes keep their access, routes and names.".to_owned());
     }
     lines.extend(dry_run.notes.iter().map(|note| format!("Note: {note}")));
     lines.extend(effects.risks.iter().map(|risk| format!("Risk: {}", risk.text)));
@@ -42,10 +41,4 @@ pub(crate) fn render(dry_run: &DryRun) -> String {
 /// Returns the line that replaces a preview that has failed.
 pub(crate) fn unknown(reason: &str) -> String {
     format!("warning: the effects of this change are unknown: {reason}")
-}
-
-fn field(FieldChange { object, field, before, after }: &FieldChange) -> String {
-    let [old, new] =
-        [before, after].map(|value| if value.is_empty() { "none" } else { value.as_str() });
-    format!("  {object}, {field}: {old} -> {new}")
 }

@@ -64,6 +64,7 @@ fn is_readable(call: &Call, change: &FieldChange) -> bool {
         reads(Area::Posture) && reads(Area::Policy)
     } else if change.field.starts_with("request ") {
         reads(Area::Policy)
+            || caller.authority.person().is_some_and(|id| change.object == format!("user {id}"))
     } else {
         AREAS.iter().any(|(start, area)| change.object.starts_with(*start) && reads(*area))
     }

@@ -1,13 +1,13 @@
-//! Writes that their sender may mistake for a dry run. The API ignores other unknown parameters,
-//! headers and fields, but ignoring these would make a real change.
+//! Writes that their sender may mistake for a dry run or a permanent deletion. The API ignores other
+//! unknown parameters, headers and fields, but ignoring these would make an unwanted change.
 
 use std::collections::BTreeMap;
 
 use axum::http::request::Parts;
-use hydrascale_api_types::Route;
 use hydrascale_api_types::dry_run::DRY_RUN;
 use hydrascale_api_types::parameter::Place;
 use hydrascale_api_types::users::LINK_USERS;
+use hydrascale_api_types::{Method, Route};
 use hydrascale_types::parse_go_bool;
 use serde_json::value::RawValue;
 
@@ -55,11 +55,19 @@ pub(crate) fn check_body(route: &Route, body: &[u8]) -> ApiResult<()> {
 
 fn check(route: &Route, place: &'static str, name: &str, value: &str) -> ApiResult<()> {
     let plain = name.trim_start_matches("x-").replace(['-', '_'], "").to_ascii_lowercase();
-    if FOREIGN_NAMES.contains(&plain.as_str()) && parse_go_bool(value) != Some(false) {
-        let detail = format!("remove {name:.32} from the {place}: {}", usage(route));
-        return Err(ApiError::bad_request(detail).at(place));
-    }
-    Ok(())
+    let advice = if parse_go_bool(value) == Some(false) {
+        return Ok(());
+    } else if FOREIGN_NAMES.contains(&plain.as_str()) {
+        usage(route)
+    } else if plain == "stolen"
+        && route.method == Method::Delete
+        && !route.path.ends_with("/stolen")
+    {
+        "to delete a node permanently, send DELETE /api/v1/node/ID/stolen".to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(ApiError::bad_request(format!("remove {name:.32} from the {place}: {advice}")).at(place))
 }
 
 /// Explains how to get a dry run of a route.

@@ -8,11 +8,12 @@ use hydrascale_cluster::{Limit, Sandbox};
 use hydrascale_netmap::effects::{Comparison, Risk};
 use hydrascale_netmap::{NetmapConfig, NetmapInput};
 use hydrascale_proto::state::v1::AuditRow;
-use hydrascale_state::Authority;
 use hydrascale_state::rights::Area;
+use hydrascale_state::{Authority, State};
 use serde_json::{Value, json};
 
 use super::changes;
+use super::summary::Summary;
 use crate::call::{Call, StateCopy};
 
 /// Maximum number of routes that a note names.
@@ -24,6 +25,8 @@ pub(crate) struct Outcome {
     /// Authority of the caller in the compared tailnet.
     reader: Authority,
     records: Vec<AuditRow>,
+    /// The caller's tailnet without and with the request.
+    states: [Arc<State>; 2],
     /// Note about automatic approvals that outlast their reason.
     kept_approvals: Option<String>,
     is_settled: bool,
@@ -44,6 +47,7 @@ impl Outcome {
         let mut is_settled = settle(&mut before) & settle(&mut after);
         let records =
             changes::caused_records(&copy.original.state(), &before.state(), &after.state());
+        let states = [before.state(), after.state()];
         let kept_approvals = describe_kept_approvals(&mut before, &mut after);
         let (inputs, config, reader) = match administered {
             None => {
@@ -63,7 +67,7 @@ impl Outcome {
             }
         };
         let comparison = Comparison::for_reader(inputs.each_ref(), &reader, &config, now);
-        Self { comparison, reader, records, kept_approvals, is_settled }
+        Self { comparison, reader, records, states, kept_approvals, is_settled }
     }
 
     /// Returns the part that the caller may read. `body` is the handler's response, which can have
@@ -95,7 +99,9 @@ impl Outcome {
         let replaced = Vec::from_iter(settings.map(|change| [&change.field, &change.before]));
         let covered = json!([effects.fingerprint, replaced, response]).to_string();
         let fingerprint = blake3::hash(covered.as_bytes()).to_string();
-        DryRun { effects, changes, more_changes, notes, fingerprint, response }
+        let states = self.states.each_ref().map(|state| &**state);
+        let summary = Summary { reader: &call.caller().read_authority(), states }.lines(&changes);
+        DryRun { effects, changes, summary, more_changes, notes, fingerprint, response }
     }
 }
 

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use super::permissions::call;
 use super::scopes::local_key;
 use crate::Access;
-use crate::testing::TestTailnet;
+use crate::testing::{TestTailnet, session};
 
 #[tokio::test]
 async fn an_auto_approver_shows_the_laptop_that_would_take_over_the_subnet() {
@@ -186,6 +186,80 @@ async fn the_fingerprint_covers_the_setting_that_would_be_overwritten() {
         fingerprints.push(preview["fingerprint"].clone());
     }
     assert_ne!(fingerprints[0], fingerprints[1]);
+}
+
+#[tokio::test]
+async fn only_the_weakening_of_a_setting_is_risky() {
+    let tailnet = office().await;
+    let group = |ms: u64| json!({"requesters": ["ann"], "approvers": ["bob"], "maxDurationMs": ms});
+    let approval = |is_on: bool| json!({"devicesApprovalOn": is_on});
+    let expiry = |days: u64| json!({"devicesKeyDurationDays": days});
+    for (method, path, [safe, weak], risk) in [
+        ("PUT", "/dry-run/access/group/group:oncall", [60_000, 7_200_000].map(group), "up to 2h"),
+        (
+            "PATCH",
+            "/api/v2/dry-run/tailnet/-/settings",
+            [true, false].map(approval),
+            "without approval",
+        ),
+        (
+            "PATCH",
+            "/api/v2/dry-run/tailnet/-/settings",
+            [1, 90].map(expiry),
+            "node.expiry becomes less",
+        ),
+    ] {
+        let real = path.replace("/dry-run", "");
+        tailnet.ok(method, &real, safe.clone()).await;
+        let preview = tailnet.ok(method, path, weak.clone()).await;
+        assert!(preview["effects"]["risks"].to_string().contains(risk), "{preview}");
+        tailnet.ok(method, &real, weak).await;
+        assert_eq!(tailnet.ok(method, path, safe).await["effects"]["risks"], json!([]), "{risk}");
+    }
+}
+
+#[tokio::test]
+async fn a_narrow_key_is_warned_about_its_own_change() {
+    let tailnet = office().await;
+    let servers = json!({"dns": ["192.0.2.53"]});
+    for (scopes, request, body, code) in [
+        (json!(["dns"]), "POST /api/v2/dry-run/tailnet/-/dns/nameservers", servers, "dns"),
+        (json!(["devices:core", "tag:router"]), "DELETE /dry-run/node/2", json!({}), "router"),
+    ] {
+        let key = local_key(&tailnet, scopes).await;
+        let (_, preview) = call(&tailnet, &key, request, body).await;
+        assert_eq!(preview["effects"]["risks"][0]["code"], code, "{preview}");
+    }
+}
+
+#[tokio::test]
+async fn the_summary_has_names_and_no_fields_of_a_deleted_node() {
+    let tailnet = office().await;
+    tailnet.cluster.finalize_upgrade().await.unwrap();
+    let tagged = dry_run(&tailnet, "POST /node/1/tags", json!({"tags": ["tag:db"]})).await;
+    assert_eq!(tagged.summary, ["node laptop, tags: tag:db", "node laptop, user: ann -> none"]);
+    assert!(dry_run(&tailnet, "DELETE /node/1", json!({})).await.summary.is_empty());
+}
+
+#[tokio::test]
+async fn a_stolen_parameter_is_refused_instead_of_ignored() {
+    let (status, error) = office().await.call("DELETE", "/node/1?stolen=true", None).await;
+    assert!(status == 400 && error.to_string().contains("/node/ID/stolen"), "{error}");
+}
+
+#[tokio::test]
+async fn a_member_sees_the_request_that_a_dry_run_would_create() {
+    let tailnet = office().await;
+    tailnet.cluster.finalize_upgrade().await.unwrap();
+    let group = json!({"requesters": ["ann"], "approvers": ["bob"], "maxDurationMs": 60000});
+    tailnet.ok("PUT", "/access/group/group:oncall", group).await;
+    let ann = session(&tailnet, 1).await;
+    let request = json!({"group": "group:oncall", "reason": "incident", "durationMs": 60000});
+    let (_, preview) = call(&tailnet, &ann, "POST /dry-run/access/request", request).await;
+    assert!(
+        preview["summary"].to_string().contains("user ann, request 1 for group:oncall"),
+        "{preview}"
+    );
 }
 
 /// Returns a tailnet with a laptop that advertises a part of the router's subnet, and a database.

@@ -32,7 +32,7 @@ export function Effects({ of: { effects, notes } }: { of: DryRun }) {
       {sections.map((section) => (
         <List title={TITLES[section]} {...effects[section]} />
       ))}
-      {isEmpty && <p>No effect on access, routes or names.</p>}
+      {isEmpty && <p>Current nodes keep their access, routes and names.</p>}
       {effects.incomplete && <p>The change is too large to compare completely. It can have further effects.</p>}
       {effects.filtered && <p>Effects that you may not read are left out.</p>}
       {notes.length > 0 && (
