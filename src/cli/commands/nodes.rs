@@ -330,7 +330,8 @@ async fn delete(node: &NodeArgs, context: &mut Context<'_, '_>) -> anyhow::Resul
 async fn delete_stolen(node: &NodeArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let name = node.text();
     let id = select::find_id_with_deleted(context.api()?, name).await?;
-    let question = format!("Delete the node {name} as stolen? This cannot be undone.");
+    let question =
+        format!("Delete the node {name} and all other nodes of its device? This cannot be undone.");
     if !context.confirm(&question, "Node not deleted")? {
         return Ok(());
     }

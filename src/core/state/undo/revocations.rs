@@ -19,6 +19,7 @@ use crate::{Entity, Node, State, reason};
 const STOLEN_NODES_MAX: usize = 10_000;
 
 impl Txn<'_> {
+    /// Deletes a node, and the other nodes of its device that the caller can delete.
     pub(crate) fn delete_stolen_node(&mut self, op: &DeleteStolenNode) -> OpResult {
         let id = NodeId(op.node_id);
         let node = match self.state.deleted_node(id) {
@@ -26,8 +27,15 @@ impl Txn<'_> {
             None => self.existing_node(id)?,
         };
         self.check_node_limit_of_caller(&node)?;
-        if self.state.node(id).is_some() {
-            self.delete_node_row(&node);
+        for other in Vec::from_iter(self.state.nodes_by_machine(node.machine_key).cloned()) {
+            let caller = self.authority();
+            let may_delete = caller.rights.covers(Rights::write(Area::Devices))
+                && caller.includes(other.user_id, &other.tags);
+            if other.id == id || may_delete {
+                self.work.check()?;
+                self.delete_node_row(&other);
+                self.mark_stolen(other.id);
+            }
         }
         self.mark_stolen(id);
         // The thief also has the keys of the device's earlier nodes.

@@ -197,3 +197,13 @@ fn a_restored_node_keeps_its_signature_only_if_the_lock_still_trusts_the_signer(
         assert_eq!(net.state.lock.locks_out(&node(&net, 2)), is_signer_removed);
     }
 }
+
+#[test]
+fn a_stolen_device_does_not_stay_in_through_a_later_node() {
+    let mut net = tailnet();
+    change(&mut net, op::delete_node(1));
+    net.ok(op::register(1, "ann"));
+    change(&mut net, v1::DeleteStolenNode { node_id: 1 }.into());
+    assert_eq!(Vec::from_iter(net.state.nodes().map(|node| node.id)), [NodeId(2)]);
+    assert_eq!(net.state.deleted_nodes().count(), 0);
+}
