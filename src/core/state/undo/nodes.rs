@@ -79,6 +79,10 @@ impl Txn<'_> {
     }
 
     fn check_returning_owner(&self, node: &Node, newest: NodeId) -> Result<(), Refusal> {
+        // A limited credential can add a node only with a pre-auth key.
+        if self.authority().is_limited() {
+            require(self.authority(), Rights::write(Area::AuthKeys))?;
+        }
         node.user_id.map_or(Ok(()), |user| self.refuse_absent_user(user))?;
         self.refuse_retired_tags(node.tags.iter())?;
         let key = node.pre_auth_key_id.and_then(|id| self.state.pre_auth_key(id));

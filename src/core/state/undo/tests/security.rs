@@ -8,8 +8,9 @@ fn a_restore_needs_the_scopes_and_the_tags_of_the_node() {
     for (scopes, is_allowed) in [
         (&["devices:routes"][..], false),
         (&["devices:core"], false),
-        (&["devices:core", "devices:routes", "tag:b"], false),
-        (&["devices:core", "devices:routes", "tag:a"], true),
+        (&["devices:core", "devices:routes", "auth_keys", "tag:b"], false),
+        (&["devices:core", "devices:routes", "tag:a"], false),
+        (&["devices:core", "devices:routes", "auth_keys", "tag:a"], true),
     ] {
         let mut net = tailnet();
         net.ok(op::api_key(2, None, scopes));
