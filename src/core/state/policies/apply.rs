@@ -1,6 +1,7 @@
 //! Versions of the policy: a new version replaces the current one, and old versions are kept for a
 //! while.
 
+use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{Quota, RefusalCode, SetPolicy};
 
 use crate::apply::result::{OpResult, done, invalid, refuse};
@@ -85,12 +86,25 @@ impl Txn<'_> {
         let mut bytes = 0_usize;
         let mut kept = 0_usize;
         let mut old = Vec::new();
+        // A large version must not displace a small one that an undo needs. So the current version
+        // takes at most half of the space, and a deleted one takes none.
+        let has_undo = self.ctx.level >= LEVEL_0_2;
         for policy in self.policies_by_importance() {
-            bytes = bytes.saturating_add(policy.text.len());
-            if kept > 0 && (kept == VERSIONS_KEPT || bytes > bytes_max.min(VERSIONS_BYTES_MAX)) {
-                old.push(policy.version);
+            let size = if has_undo && kept == 0 {
+                policy.text.len().min(bytes_max / 2)
             } else {
+                policy.text.len()
+            };
+            let total = bytes.saturating_add(size);
+            let is_kept =
+                kept == 0 || (kept < VERSIONS_KEPT && total <= bytes_max.min(VERSIONS_BYTES_MAX));
+            if is_kept {
                 kept += 1;
+            } else {
+                old.push(policy.version);
+            }
+            if is_kept || !has_undo {
+                bytes = total;
             }
         }
         for version in old {
@@ -156,7 +170,9 @@ mod tests {
             let filler = "x".repeat(POLICY_BYTES_MAX - 10);
             net.ok(policy(&format!("// {number} {filler}"), None));
         }
-        assert_eq!(versions(&net).len(), VERSIONS_BYTES_MAX / POLICY_BYTES_MAX);
+        let sizes = Vec::from_iter(net.state.policy_versions().map(|policy| policy.text.len()));
+        assert_eq!(sizes.iter().filter(|size| **size > 100).count(), 8);
+        assert!(sizes.iter().sum::<usize>() <= VERSIONS_BYTES_MAX);
     }
 
     #[test]

@@ -166,6 +166,19 @@ fn a_full_undo_journal_does_not_block_a_deletion() {
     assert_eq!(acme(&cluster).journal().count(), 0);
 }
 
+#[test]
+fn large_policies_do_not_displace_the_small_one_that_an_undo_needs() {
+    let mut cluster = with_quota(1_000_000);
+    let key = cluster.ok(ACME, op::api_key(1, None, &[]));
+    cluster.ok(ACME, op::set_policy("// good"));
+    for number in 0..5 {
+        let text = format!("// {number} {}", "x".repeat(95_000));
+        cluster.ok(ACME, op::with_key(key, op::set_policy(&text)));
+    }
+    let changes = Vec::from_iter(acme(&cluster).journal().map(|change| change.id));
+    assert_eq!(acme(&cluster).undo_policy(&changes), Some("// good"));
+}
+
 fn with_quota(bytes: u64) -> Cluster {
     let mut cluster = with_node();
     cluster.level = LEVEL_0_2;
