@@ -534,7 +534,7 @@ hydrascale_machine::reasons! {
     undo_address_taken(address, id)
         "address {address} now belongs to node {id}: change its address or delete it first";
     undo_changed_later() "it was changed again later: undo that change first";
-    undo_device_registered(id) "the device has registered again as node {id}: delete that node first";
+    undo_device_registered(id) "the device has registered again as node {id}, and no longer uses this one: keep the new node";
     undo_empty() "there is nothing to undo";
     undo_name_taken(name, id) "the name {name} now belongs to node {id}: rename that node first";
     undo_node_pending(id) "node {id} is still being changed: try again shortly";

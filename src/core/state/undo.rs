@@ -12,6 +12,7 @@ mod record;
 mod revocations;
 #[cfg(test)]
 mod tests;
+mod text;
 mod users;
 
 use std::net::IpAddr;

@@ -10,11 +10,11 @@ use hydrascale_proto::state::v1::{
 use hydrascale_types::{NodeId, NodeKey, Timestamp};
 
 use super::apply::conflict;
-use super::fields::{Field, Object};
+use super::fields::Field;
+use super::text::{describe, origin, outcome};
 use super::{is_deletion, policy};
 use crate::apply::txn::Txn;
 use crate::apply::work::OPERATION_STEPS_MAX;
-use crate::rights::Area;
 use crate::settings::Setting;
 use crate::{ApplyContext, QUOTAS, State, reason};
 
@@ -46,7 +46,7 @@ pub struct UndoPlan {
     pub state: State,
     /// Nodes that return.
     pub nodes: Vec<NodeId>,
-    /// Descriptions of the other fields that are reverted.
+    /// Descriptions of the other fields that are reverted, with their results.
     pub reverted: Vec<String>,
     /// Changes that this caller cannot revert at present.
     pub conflicts: Vec<Obstacle>,
@@ -155,35 +155,65 @@ impl<'a> Planner<'a> {
     }
 
     fn finish(self, before: &State) -> UndoPlan {
-        let mut plan = UndoPlan { state: self.txn.state.into_inner(), ..UndoPlan::default() };
+        let (permanent, conflicts) = self
+            .obstacles(before)
+            .into_iter()
+            .partition(|obstacle| obstacle.refusal.reason == "undo_object_gone");
+        let state = self.txn.state.into_inner();
         let mut nodes = BTreeSet::new();
-        let mut reverted = BTreeSet::new();
-        for change in changes_of(before, &self.commands) {
+        let mut oldest = BTreeMap::new();
+        let mut changes = Vec::from_iter(changes_of(before, &self.commands));
+        changes.sort_by_key(|change| change.id);
+        for change in changes {
             if change.kind() == FieldKind::Node && is_deletion(change) {
                 nodes.insert(NodeId(change.object_id));
             } else {
-                reverted.insert(describe(before, change));
+                oldest.entry(describe(before, change)).or_insert(change);
             }
         }
-        nodes.retain(|id| before.node(*id).is_none() && plan.state.node(*id).is_some());
-        for (id, refusal) in self.refused {
-            let Some(change) = before.journal.rows.get(&id) else { continue };
-            // The caller may not be allowed to read the name.
-            let subject = match (refusal.code() == RefusalCode::Forbidden, change.records.first()) {
-                (true, Some(record)) => format!("record {record}"),
-                (true, None) => "automatic change".to_owned(),
-                (false, _) => describe(before, change),
-            };
-            let is_permanent = refusal.reason == "undo_object_gone";
-            let list = if is_permanent { &mut plan.permanent } else { &mut plan.conflicts };
-            list.push(Obstacle { subject, refusal });
-        }
+        nodes.retain(|id| before.node(*id).is_none() && state.node(*id).is_some());
+        let reverted = oldest
+            .into_iter()
+            .map(|(subject, change)| format!("{subject}: {}", outcome(&state, change)))
+            .collect();
         UndoPlan {
             commands: self.commands,
+            state,
             nodes: Vec::from_iter(nodes),
-            reverted: Vec::from_iter(reverted),
-            ..plan
+            reverted,
+            conflicts,
+            permanent,
         }
+    }
+
+    /// Returns one obstacle for each field and reason.
+    fn obstacles(&self, before: &State) -> Vec<Obstacle> {
+        let decisions = self.txn.state.journal().filter(|change| {
+            !change.is_automatic && !change.is_undo && !self.refused.contains_key(&change.id)
+        });
+        let newest: BTreeMap<_, _> =
+            decisions.map(|change| (Field::of(change).to_string(), change)).collect();
+        let mut seen = BTreeSet::new();
+        let mut obstacles = Vec::new();
+        for (id, mut refusal) in self.refused.clone() {
+            let Some(change) = before.journal.rows.get(&id) else { continue };
+            let field = Field::of(change).to_string();
+            if refusal.reason == "undo_changed_later"
+                && let Some(later) = newest.get(&field).filter(|later| later.id > id)
+            {
+                refusal.message = format!("{} ({})", refusal.message, origin(later));
+            }
+            // The caller may not be allowed to read names.
+            let subject = match (refusal.code() == RefusalCode::Forbidden, change.records.first()) {
+                (true, Some(record)) if !change.name.is_empty() => format!("record {record}"),
+                (true, _) => field,
+                (false, _) => describe(before, change),
+            };
+            if seen.insert((subject.clone(), refusal.reason.clone())) {
+                obstacles.push(Obstacle { subject, refusal });
+            }
+        }
+        obstacles
     }
 }
 
@@ -242,21 +272,4 @@ fn causes(state: &State, change: &JournalRow) -> Vec<Field> {
         ],
         _ => Vec::new(),
     }
-}
-
-/// Describes a field, with the name of its node or user if the scope of the field can read that.
-fn describe(state: &State, change: &JournalRow) -> String {
-    let field = Field::of(change);
-    let name = match field.place() {
-        (Object::Node(id), Area::Devices) => {
-            let deleted = || Some(state.deleted_node(id)?.row.given_name);
-            state.node(id).map(|node| node.given_name.clone()).or_else(deleted)
-        }
-        (Object::User(id), _) => {
-            let deleted = || Some(state.deleted_user(id)?.row.name);
-            state.user(id).map(|user| user.name.clone()).or_else(deleted)
-        }
-        _ => None,
-    };
-    name.map_or_else(|| field.to_string(), |name| format!("{field} ({name})"))
 }

@@ -114,8 +114,27 @@ fn a_conflict_refuses_the_whole_command_and_a_plan_leaves_it_out() {
         let plan = undo(&mut net, ADMIN, &changes);
         assert_eq!(reasons(&plan), [reason]);
         assert_eq!(plan.conflicts[0].subject, "node 1 (host1)");
-        assert_eq!(plan.reverted, ["user 2 (bob)"]);
+        assert_eq!(plan.reverted, ["user 2 (bob): deleted"]);
     }
+}
+
+#[test]
+fn a_plan_names_the_later_record_once_and_the_values_that_return() {
+    let mut net = tailnet();
+    net.ok(op::set_policy("// good"));
+    let first = change_all(
+        &mut net,
+        [op::set_policy("// a"), op::set_policy("// b"), op::rename_node(1, "web")],
+    );
+    let later = change(&mut net, op::set_policy("// c"));
+    let record = net.state.audit_log().before(u64::MAX).next().unwrap().id;
+    let conflicts = plan(&net, ADMIN, &first).conflicts;
+    assert_eq!(conflicts.len(), 1);
+    assert!(conflicts[0].refusal.message.contains(&format!("(record {record}, by caller at ")));
+    assert_eq!(
+        plan(&net, ADMIN, &[first, later].concat()).reverted,
+        ["name of node 1 (web): back to host1", "policy: back to version 1"]
+    );
 }
 
 #[test]
