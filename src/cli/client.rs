@@ -184,7 +184,14 @@ impl ApiResponse {
     }
 
     fn problem(&self) -> String {
-        problem(self.status, &self.body)
+        let text = problem(self.status, &self.body);
+        if text.contains("no such API route") {
+            return format!(
+                "{} has no such API route: this command needs version 0.2.0; upgrade the server",
+                self.address
+            );
+        }
+        text
     }
 }
 

@@ -11,13 +11,11 @@ use std::time::Duration;
 use hydrascale_api_types::member::{self as endpoints, Destination, OwnNode, OwnNodes, Reachable};
 use hydrascale_api_types::{Empty, NoBody};
 use hydrascale_cluster::ProposeError;
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_netmap::NetmapInput;
 use hydrascale_netmap::dns::{node_name, service_name};
 use hydrascale_policy::FailedPostures;
 use hydrascale_policy::explain::FailedPosture;
-use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{DeleteNode, DeleteStolenNode, RefusalCode, RenameNode};
+use hydrascale_proto::state::v1::{RefusalCode, RenameNode};
 use hydrascale_state::{Node, State};
 use hydrascale_types::{NodeId, Timestamp};
 
@@ -167,11 +165,7 @@ async fn expire(mut call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Empty> {
 async fn delete(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Empty> {
     let node_id = own_node(&call.state_for([]), call.caller(), &id)?;
     // The device may be lost, so no undo or restore must bring it back.
-    let op = if call.status().feature_level >= Some(LEVEL_0_2) {
-        Op::DeleteStolenNode(DeleteStolenNode { node_id })
-    } else {
-        Op::DeleteNode(DeleteNode { node_id })
-    };
+    let op = super::nodes::permanent_deletion(&call, node_id);
     call.propose(op).await.map_err(for_owner)?;
     Ok(Empty {})
 }

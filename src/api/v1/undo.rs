@@ -33,7 +33,7 @@ pub(crate) fn routes() -> Routes {
 }
 
 /// Refuses a request while the cluster keeps no journal, because it may have replicas of 0.1.0.
-pub(super) fn require_journal(call: &Call) -> ApiResult<()> {
+fn require_journal(call: &Call) -> ApiResult<()> {
     match call.status().feature_level {
         Some(level) if level < LEVEL_0_2 => Err(ApiError::bad_request(format!(
             "this needs feature level {LEVEL_0_2} and the cluster has {level}: until the upgrade is \

@@ -315,6 +315,7 @@ async fn expire(args: ExpireArgs, noun: &str, context: &mut Context<'_, '_>) -> 
 async fn delete(node: &NodeArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let node = select::find(context.api()?, node.text()).await?;
     let (id, name) = (node.id, node.given_name);
+    deleted::warn_if_unsupported(context).await?;
     if !context.confirm(&format!("Do you want to remove the node {name}?"), "Node not deleted")? {
         return Ok(());
     }
@@ -328,6 +329,9 @@ async fn delete(node: &NodeArgs, context: &mut Context<'_, '_>) -> anyhow::Resul
 }
 
 async fn delete_stolen(node: &NodeArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    if deleted::is_unsupported(context.api()?).await {
+        return delete(node, context).await;
+    }
     let name = node.text();
     let id = select::find_id_with_deleted(context.api()?, name).await?;
     let question =

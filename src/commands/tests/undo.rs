@@ -58,6 +58,18 @@ fn the_restore_of_a_user_is_undone_by_its_record() {
     assert!(run(&replica, "users deleted", "").unwrap().contains("bob"));
 }
 
+#[test]
+fn a_stolen_node_is_deleted_during_an_upgrade() {
+    let replica = Replica::start(async |socket| {
+        let mut world = TestTailnet::new().await;
+        world.node("ann", "laptop", &[]).await;
+        serve(world, socket);
+    });
+    assert!(run(&replica, "nodes delete laptop --dry-run", "").unwrap().contains("is permanent"));
+    run(&replica, "nodes delete laptop --stolen", "y\n").unwrap();
+    assert!(!run(&replica, "nodes list", "").unwrap().contains("laptop"));
+}
+
 fn with_deleted_nodes() -> Replica {
     let replica = Replica::start(async |socket| {
         let mut world = TestTailnet::new().await;

@@ -32,8 +32,7 @@ pub(super) async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
 }
 
 pub(super) async fn get(key: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let mut list =
-        context.api()?.call(LIST_SETTINGS.call([])).await.map_err(explain_missing_route)?;
+    let mut list = context.api()?.call(LIST_SETTINGS.call([])).await?;
     list.settings.retain(|setting| setting.key == key);
     let Some(SettingJson { description, default, set_by, .. }) = list.settings.first() else {
         find_setting(key)?;
@@ -51,21 +50,9 @@ pub(super) async fn change(
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     let changes = SettingChanges([(key, value.into())].into_iter().collect());
-    let list = context
-        .api()?
-        .send(CHANGE_SETTINGS.call([]), &changes)
-        .await
-        .map_err(explain_missing_route)?;
+    let list = context.api()?.send(CHANGE_SETTINGS.call([]), &changes).await?;
     let text = table(&list.settings).render(context.out.has_color());
     context.out.result(&text, &list)
-}
-
-/// Replaces the error of a replica of version 0.1.0, which has no route for settings by key.
-fn explain_missing_route(error: ClientError) -> anyhow::Error {
-    if error.to_string().contains("no such API route") {
-        return anyhow::anyhow!("settings by key need version 0.2.0: upgrade the server");
-    }
-    error.into()
 }
 
 fn table(settings: &[SettingJson]) -> Table {

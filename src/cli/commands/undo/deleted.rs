@@ -10,6 +10,7 @@ use hydrascale_api_types::{Endpoint, IdText};
 use hydrascale_config::OutputForm;
 
 use super::{owner, revert};
+use crate::client::{ApiClient, ClientError};
 use crate::context::Context;
 use crate::table::{Cell, Table};
 use crate::time;
@@ -122,6 +123,22 @@ pub(crate) fn only_id(kind: &str, text: &str, found: &[u64]) -> anyhow::Result<u
             "{text:?} can be any of the {kind}s {ids:?}: use an id, and see `{kind}s deleted`"
         ),
     }
+}
+
+/// Returns true if all deletions are permanent, because the upgrade to 0.2.0 is not complete.
+pub(crate) async fn is_unsupported(api: &ApiClient) -> bool {
+    // The filter keeps the response short.
+    let result = api.call(LIST_DELETED_NODES.call([]).query("id", 1)).await;
+    matches!(result, Err(ClientError::Refused(text))
+        if text.contains("needs feature level") || text.contains("no such API route"))
+}
+
+/// Warns a person at a terminal if a node could not be restored after its deletion.
+pub(crate) async fn warn_if_unsupported(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    if context.shows_preview() && is_unsupported(context.api()?).await {
+        context.out.hint("Until the upgrade to 0.2.0 is complete, a deletion is permanent.");
+    }
+    Ok(())
 }
 
 /// Tells a person at a terminal how to restore a node that was just deleted, if that is possible.
