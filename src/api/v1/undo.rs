@@ -3,6 +3,7 @@
 mod actor;
 mod deleted;
 mod plan;
+mod reasons;
 mod selection;
 #[cfg(test)]
 mod tests;
@@ -45,11 +46,12 @@ fn require_journal(call: &Call) -> ApiResult<()> {
 
 async fn undo(call: Call, _: Path<0>, body: UndoRequest) -> ApiResult<UndoResponse> {
     let UndoRequest { record, actor, since, skip_conflicts } = body;
+    let caller = call.caller().name.clone();
     let select = move |state: &State| match (record, actor, since) {
         (Some(id), None, None) => {
-            Selection::of_record(state, parse_id(id.as_str(), "body.record")?)
+            Selection::of_record(state, parse_id(id.as_str(), "body.record")?, &caller)
         }
-        (None, Some(actor), Some(since)) => Selection::of_actor(state, &actor, since),
+        (None, Some(actor), Some(since)) => Selection::of_actor(state, &actor, since, &caller),
         _ => Err(ApiError::bad_request("give either record, or actor and since").at("body")),
     };
     revert(call, select, skip_conflicts).await
@@ -85,7 +87,7 @@ fn check(plan: &Plan, skip_conflicts: bool) -> ApiResult<()> {
             conflicts,
         ));
     }
-    if is_empty && conflicts.is_empty() {
+    if is_empty && conflicts.is_empty() && !plan.is_repeated {
         return Err(refusal(ErrorKind::Conflict, "there is nothing that can be undone", permanent));
     }
     if !conflicts.is_empty() && !skip_conflicts {

@@ -92,13 +92,16 @@ fn describe(undo: &UndoResponse, [nodes, reverted, conflicts]: [&str; 3]) -> Str
         (nodes, undo.nodes.iter().map(describe_node).collect()),
         (reverted, undo.reverted.clone()),
         (conflicts, undo.conflicts.iter().map(with_reason).collect()),
-        ("Cannot be undone", undo.permanent.iter().map(with_reason).collect()),
+        ("Not undone", undo.permanent.iter().map(with_reason).collect()),
     ];
-    let texts: Vec<String> = sections
+    let mut texts: Vec<String> = sections
         .iter()
         .filter(|(_, lines)| !lines.is_empty())
         .map(|(title, lines)| format!("{title} ({}):\n  {}", lines.len(), lines.join("\n  ")))
         .collect();
+    if undo.nodes.is_empty() && undo.reverted.is_empty() && undo.conflicts.is_empty() {
+        texts.push("Nothing is left to undo.".to_owned());
+    }
     texts.join("\n")
 }
 

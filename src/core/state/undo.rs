@@ -140,6 +140,11 @@ impl State {
         self.as_deleted_user(self.journal.find(Key::DeletedUser(id)).last()?)
     }
 
+    /// Returns true if a node was deleted as stolen, or by its owner.
+    pub fn is_stolen(&self, id: NodeId) -> bool {
+        self.stolen_nodes.contains_key(&id)
+    }
+
     /// Returns true for a deleted node of the journal, and for its approvals.
     pub fn is_restorable(&self, entity: &Entity) -> bool {
         matches!(entity, Entity::Node(id) | Entity::Approval(id, _)

@@ -3,13 +3,21 @@
 //! The audit log and the journal name an actor as `caller.rs` does. That text still identifies a
 //! credential that was deleted, and an operator's credential, which belongs to another tailnet.
 
-use hydrascale_state::{Entity, State, User};
+use std::collections::BTreeSet;
+
+use hydrascale_proto::state::v1::CreatorRow;
+use hydrascale_state::{Entity, Node, State, User};
+use hydrascale_types::Timestamp;
 
 use crate::error::{ApiError, ApiResult};
 use crate::v1::apikeys::bare_prefix;
 
 /// Start of the name of a caller from the first tailnet.
 const OPERATOR: &str = "operator: ";
+
+/// Actions whose target starts with the name of a credential whose secret the caller has received.
+const CREATIONS: [&str; 4] =
+    ["apikey.create", "apikey.create_link", "key.create", "session.create"];
 
 pub(super) enum Actor {
     /// Credential or other caller, such as `API key 0123456789ab` or `local socket`.
@@ -78,7 +86,7 @@ impl Actor {
 
     /// Returns true if this is the actor of a record. Only the start of the text counts, because a
     /// user can choose its end.
-    pub(super) fn matches(&self, recorded: &str) -> bool {
+    fn matches(&self, recorded: &str) -> bool {
         match self {
             Self::Named(name) if name.is_empty() => false,
             Self::Named(name) => [recorded, recorded.trim_start_matches(OPERATOR)]
@@ -89,6 +97,62 @@ impl Actor {
                 }),
             Self::Person { id, .. } => user_of(recorded) == Some(*id),
         }
+    }
+}
+
+/// All that an actor has done since a time, also through the credentials that it has created since.
+pub(super) struct Activity {
+    actor: Actor,
+    since: Timestamp,
+    credentials: BTreeSet<String>,
+}
+
+impl Activity {
+    /// Finds the credentials in the audit log, because a deleted one has no other record.
+    pub(super) fn of(state: &State, actor: Actor, since: Timestamp) -> Self {
+        let mut activity = Self { actor, since, credentials: BTreeSet::new() };
+        for row in state.audit_log().after(0) {
+            if let Some(entry) = &row.entry
+                && entry.refusal.is_none()
+                && CREATIONS.contains(&entry.action.as_str())
+                && activity.includes(row.at_ms, &entry.actor)
+            {
+                activity.credentials.extend(entry.target.split(',').next().map(str::to_owned));
+            }
+        }
+        activity
+    }
+
+    /// Returns true for the time and the actor of a record or a change that belongs to it.
+    pub(super) fn includes(&self, at_ms: i64, recorded: &str) -> bool {
+        at_ms >= self.since.unix_ms() && self.is_by(recorded)
+    }
+
+    fn is_by(&self, recorded: &str) -> bool {
+        let credential = recorded.split_once(" of user ").map_or(recorded, |(key, _)| key);
+        self.actor.matches(recorded) || self.credentials.contains(credential)
+    }
+
+    /// Returns true if it has added a node, directly or with a new pre-auth key.
+    pub(super) fn has_added(&self, state: &State, node: &Node) -> bool {
+        let key = node.pre_auth_key_id.and_then(|id| state.pre_auth_key(id));
+        if node.created_at < self.since || key.is_some_and(|key| key.created_at < self.since) {
+            return false;
+        }
+        let mut lineage = state.lineage(&Entity::Node(node.id));
+        let Some(created) = lineage.find(|row| !row.creator.starts_with("auth-key:")) else {
+            return false;
+        };
+        match lineage.next() {
+            Some(creator) => self.is_by(&creator.name) || self.is_own_key(creator),
+            // The local socket does not count, because all operators share it.
+            None => created.actor.starts_with(OPERATOR) && self.is_by(&created.actor),
+        }
+    }
+
+    fn is_own_key(&self, row: &CreatorRow) -> bool {
+        row.entity.starts_with("api-key:")
+            && matches!(self.actor, Actor::Person { id, .. } if row.person_id == Some(id))
     }
 }
 

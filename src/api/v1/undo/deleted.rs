@@ -122,7 +122,7 @@ fn select_deletions(
             target = format!("{kind} {id} ({name})");
         }
     }
-    Ok(Selection { changes, permanent: Vec::new(), target })
+    Ok(Selection { changes, permanent: Vec::new(), target, is_repeated: false })
 }
 
 /// Describes a node whose owner may be deleted.

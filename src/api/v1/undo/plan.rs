@@ -21,6 +21,8 @@ pub(super) struct Plan {
     pub(super) response: UndoResponse,
     /// True if a conflict is that the caller lacks a right.
     pub(super) lacks_rights: bool,
+    /// True if the caller has made this undo before.
+    pub(super) is_repeated: bool,
 }
 
 impl Plan {
@@ -52,7 +54,13 @@ impl Plan {
             conflicts,
             permanent: plan.permanent.into_iter().map(kept).chain(selection.permanent).collect(),
         };
-        Ok(Self { commands: plan.commands, target: selection.target, response, lacks_rights })
+        Ok(Self {
+            commands: plan.commands,
+            target: selection.target,
+            response,
+            lacks_rights,
+            is_repeated: selection.is_repeated,
+        })
     }
 }
 

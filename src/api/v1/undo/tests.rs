@@ -119,8 +119,8 @@ async fn the_changes_of_a_person_are_those_of_their_keys_since_the_time() {
     assert_eq!(status(&tailnet, &key, "DELETE /node/2").await, 200);
     tailnet.ok("DELETE", "/node/3", json!({})).await;
     // The repetition must not undo the undo.
-    for expected in [200, 409] {
-        assert_eq!(call(&tailnet, &key, "POST /undo", body.clone()).await.0, expected);
+    for _ in 0..2 {
+        assert_eq!(call(&tailnet, &key, "POST /undo", body.clone()).await.0, 200);
         assert_eq!(listed(&tailnet, "/node").await, ["phone"]);
     }
 }
@@ -227,6 +227,41 @@ async fn a_stolen_node_is_deleted_during_an_upgrade() {
     tailnet.node("ann", "laptop", &[]).await;
     tailnet.ok("DELETE", "/node/1/stolen", json!({})).await;
     assert_eq!(tailnet.cluster.state().node_count(), 0);
+}
+
+#[tokio::test]
+async fn an_actor_includes_the_keys_that_it_created_even_if_they_are_deleted() {
+    let tailnet = tailnet().await;
+    let key = local_key(&tailnet, json!(["all"])).await;
+    let body = json!({"actor": key, "since": tailnet.control.now()});
+    let request = json!({"scopes": ["devices:core"], "expiration": "2030-01-01T00:00:00Z"});
+    let (_, created) = call(&tailnet, &key, "POST /apikey", request).await;
+    let child = created["apiKey"].as_str().unwrap();
+    assert_eq!(status(&tailnet, child, "DELETE /node/2").await, 200);
+    tailnet.ok("DELETE", &format!("/apikey/{}", child.split('-').nth(2).unwrap()), json!({})).await;
+    assert_eq!(names(&tailnet.ok("POST", "/undo", body).await["nodes"]), ["phone"]);
+}
+
+#[tokio::test]
+async fn an_undo_does_not_let_in_a_node_that_the_actor_added_and_lists_what_stays() {
+    let tailnet = tailnet().await;
+    let key = local_key(&tailnet, json!(["all"])).await;
+    let undo = json!({"actor": key, "since": tailnet.control.now()});
+    assert_eq!(call(&tailnet, &key, "PUT /policy", json!({"policy": "{}"})).await.0, 200);
+    for name in ["sleeper", "spy"] {
+        let id = format!("hskey-authreq-{name:0<24}");
+        tailnet.ok("POST", "/debug/node", json!({"user": "ann", "key": id, "name": name})).await;
+        let login = json!({"user": "ann", "authId": id});
+        assert_eq!(call(&tailnet, &key, "POST /auth/register", login).await.0, 200);
+    }
+    for request in ["POST /node/4/rename/printer", "DELETE /node/4", "DELETE /node/2"] {
+        assert_eq!(status(&tailnet, &key, request).await, 200);
+    }
+    let response = tailnet.ok("POST", "/undo", undo).await;
+    assert_eq!(names(&response["nodes"]), ["phone"]);
+    for text in ["stays deleted", "keeps its access", "logins since", "does not revert a login"] {
+        assert!(response["permanent"].to_string().contains(text), "{response}");
+    }
 }
 
 async fn tailnet() -> TestTailnet {

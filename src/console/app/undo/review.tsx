@@ -79,7 +79,7 @@ function describe({ response }: DryRun<Plan>) {
   return (
     <>
       <Obstacles title={count(conflicts.length, 'conflict')} rows={conflicts} />
-      <Obstacles title="Cannot be undone" rows={permanent} />
+      <Obstacles title="Not undone" rows={permanent} />
       {nodes.length > 0 && [
         <h3>{count(nodes.length, 'node')} will return</h3>,
         <Table rows={nodes} columns={NODE_COLUMNS} empty="" />,
