@@ -83,7 +83,7 @@ fn check(plan: &Plan, skip_conflicts: bool) -> ApiResult<()> {
     if is_empty && plan.lacks_rights {
         return Err(refusal(
             ErrorKind::Forbidden,
-            "you do not have permission to undo this",
+            &format!("you lack a permission for {}", plan.target),
             conflicts,
         ));
     }

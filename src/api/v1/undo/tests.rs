@@ -264,6 +264,16 @@ async fn an_undo_does_not_let_in_a_node_that_the_actor_added_and_lists_what_stay
     }
 }
 
+#[tokio::test]
+async fn a_refused_restore_names_its_node() {
+    let tailnet = tailnet().await;
+    tailnet.ok("DELETE", "/node/2", json!({})).await;
+    let key = local_key(&tailnet, json!(["devices:core", "user:2"])).await;
+    let (code, error) =
+        call(&tailnet, &key, "POST /deleted/node/restore", json!({"ids": ["2"]})).await;
+    assert!(code == 403 && error.to_string().contains("node 2 (phone)"), "{error}");
+}
+
 async fn tailnet() -> TestTailnet {
     let mut tailnet = start().await;
     tailnet.node("ann", "laptop", &[]).await;
