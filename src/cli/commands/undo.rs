@@ -74,6 +74,10 @@ async fn revert<Q: Serialize>(
     if !context.confirm("Apply these changes?", "Nothing was changed")? {
         return Ok(());
     }
+    if !context.is_forced() && !context.shows_preview() {
+        // An answer from a pipe is not echoed, so the line of the question has not ended.
+        context.out.hint("");
+    }
     let result = context.api()?.waiting_longer(UNDO_TIME).send(call, &body(skip_conflicts)).await?;
     context.out.set_form(OutputForm::RestApi);
     context

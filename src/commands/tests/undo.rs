@@ -19,7 +19,9 @@ fn a_restore_lists_its_nodes_and_waits_for_a_yes() {
             .contains("Nodes to restore (1)")
     );
     assert!(run(&replica, "nodes deleted", "").unwrap().contains("laptop"));
-    assert!(run(&replica, "nodes restore laptop 2", "y\n").unwrap().contains("Restored nodes (2)"));
+    assert!(
+        run(&replica, "nodes restore laptop 2", "y\n").unwrap().contains("\nRestored nodes (2)")
+    );
 }
 
 #[test]
