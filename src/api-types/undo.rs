@@ -101,6 +101,8 @@ pub struct RestoredNode {
     pub tags: Vec<String>,
     pub ip_addresses: Vec<String>,
     pub approved_routes: Vec<String>,
+    /// True if its key has expired, so that it must log in again.
+    pub expired: bool,
 }
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]

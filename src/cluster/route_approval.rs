@@ -226,7 +226,7 @@ fn due_approval(
 }
 
 /// Returns the routes of a node whose automatic approval the policy in force has rolled back.
-fn reverted_routes(state: &State, permissions: &Permissions, node: &Node) -> Vec<String> {
+pub fn reverted_routes(state: &State, permissions: &Permissions, node: &Node) -> Vec<String> {
     let rollback = state.policy().filter(|policy| policy.restores.is_some());
     let Some(policy) = rollback else { return Vec::new() };
     // An administrator's choice under the restored version overrides that version again.

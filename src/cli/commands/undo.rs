@@ -111,11 +111,12 @@ fn describe(undo: &UndoResponse, [nodes, reverted, conflicts]: [&str; 3]) -> Str
 
 fn describe_node(node: &RestoredNode) -> String {
     let line = format!(
-        "node {} ({}): {}; {}",
+        "node {} ({}): {}; {}{}",
         node.id,
         node.name,
         owner(node),
-        node.ip_addresses.join(", ")
+        node.ip_addresses.join(", "),
+        if node.expired { "; expired, must log in again" } else { "" }
     );
     match node.approved_routes.as_slice() {
         [] => line,

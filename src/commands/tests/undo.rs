@@ -72,6 +72,14 @@ fn a_stolen_node_is_deleted_during_an_upgrade() {
     assert!(!run(&replica, "nodes list", "").unwrap().contains("laptop"));
 }
 
+#[test]
+fn a_restored_node_with_an_expired_key_is_marked() {
+    let replica = with_deleted_nodes();
+    run(&replica, "nodes expire desk --force", "").unwrap();
+    run(&replica, "nodes delete desk --force", "").unwrap();
+    assert!(run(&replica, "nodes restore desk --force", "").unwrap().contains("must log in again"));
+}
+
 fn with_deleted_nodes() -> Replica {
     let replica = Replica::start(async |socket| {
         let mut world = TestTailnet::new().await;

@@ -9,7 +9,7 @@ use hydrascale_api_types::undo::{
 };
 use hydrascale_api_types::{IdText, NoBody};
 use hydrascale_state::{Node, State};
-use hydrascale_types::{NodeId, UserId};
+use hydrascale_types::{NodeId, Timestamp, UserId};
 
 use super::selection::Selection;
 use super::{require_journal, revert};
@@ -36,7 +36,7 @@ pub(super) async fn list_nodes(
             .iter()
             .filter(|deleted| call.caller().sees(deleted.row.user_id, &deleted.row.tags))
             .map(|deleted| DeletedNode {
-                node: describe(&state, &deleted.row),
+                node: describe(&state, &deleted.row, call.now()),
                 deleted_at: deleted.deleted_at,
             });
         DeletedNodesResponse { nodes: nodes.collect() }
@@ -126,7 +126,7 @@ fn select_deletions(
 }
 
 /// Describes a node whose owner may be deleted.
-pub(super) fn describe(state: &State, node: &Node) -> RestoredNode {
+pub(super) fn describe(state: &State, node: &Node, now: Timestamp) -> RestoredNode {
     let owner = node.user_id.filter(|_| node.tags.is_empty()).and_then(|id| {
         let current = state.user(id).map(|user| user.name.clone());
         current.or_else(|| Some(state.deleted_user(id)?.row.name))
@@ -139,5 +139,6 @@ pub(super) fn describe(state: &State, node: &Node) -> RestoredNode {
         tags: node.tags.clone(),
         ip_addresses: addresses.iter().flatten().map(ToString::to_string).collect(),
         approved_routes: node.approved_routes.iter().map(ToString::to_string).collect(),
+        expired: node.is_expired(now),
     }
 }

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_api_types::undo::{KeptChange, UndoResponse};
+use hydrascale_api_types::undo::{KeptChange, RestoredNode, UndoResponse};
+use hydrascale_cluster::reverted_routes;
 use hydrascale_config::PolicyMode;
-use hydrascale_policy::references;
+use hydrascale_policy::{ParsedPolicy, references};
 use hydrascale_proto::state::v1::{Caller, FieldKind, RefusalCode, Undo};
 use hydrascale_state::{Locator, Obstacle, State, UndoPlan, UndoRequest};
+use hydrascale_types::{NodeId, Timestamp};
 
 use super::deleted::describe;
 use super::selection::Selection;
@@ -42,14 +44,8 @@ impl Plan {
         let lacks_rights =
             plan.conflicts.iter().any(|conflict| conflict.refusal.code() == RefusalCode::Forbidden);
         conflicts.extend(plan.conflicts.into_iter().map(kept));
-        let after = &plan.state;
         let response = UndoResponse {
-            nodes: plan
-                .nodes
-                .iter()
-                .filter_map(|id| after.node(*id))
-                .map(|node| describe(after, node))
-                .collect(),
+            nodes: describe_nodes(&plan.state, &plan.nodes, call.now()),
             reverted: plan.reverted,
             conflicts,
             permanent: plan.permanent.into_iter().map(kept).chain(selection.permanent).collect(),
@@ -62,6 +58,21 @@ impl Plan {
             is_repeated: selection.is_repeated,
         })
     }
+}
+
+/// Describes the nodes that return, without the routes that the leader then withdraws.
+fn describe_nodes(after: &State, ids: &[NodeId], now: Timestamp) -> Vec<RestoredNode> {
+    let permissions = ParsedPolicy::of(after, None).permissions();
+    let mut nodes = Vec::new();
+    for node in ids.iter().filter_map(|id| after.node(*id)) {
+        let mut restored = describe(after, node, now);
+        if let Ok(permissions) = &permissions {
+            let withdrawn = reverted_routes(after, permissions, node);
+            restored.approved_routes.retain(|route| !withdrawn.contains(route));
+        }
+        nodes.push(restored);
+    }
+    nodes
 }
 
 fn try_changes(

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
+use hydrascale_cluster::AuditEvent;
 use hydrascale_config::PolicyMode;
+use hydrascale_proto::state::v1::ApproveRoutes;
+use hydrascale_state::testing::op;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
@@ -104,7 +107,7 @@ async fn a_deleted_user_returns_and_then_the_users_node() {
     let response = tailnet.ok("POST", "/deleted/node/restore", json!({"ids": ["2"]})).await;
     let phone = json!({
         "id": "2", "name": "phone", "user": "bob", "tags": [],
-        "ipAddresses": ["100.64.0.2"], "approvedRoutes": [],
+        "ipAddresses": ["100.64.0.2"], "approvedRoutes": [], "expired": false,
     });
     assert_eq!(response["nodes"], json!([phone]));
 }
@@ -272,6 +275,40 @@ async fn a_refused_restore_names_its_node() {
     let (code, error) =
         call(&tailnet, &key, "POST /deleted/node/restore", json!({"ids": ["2"]})).await;
     assert!(code == 403 && error.to_string().contains("node 2 (phone)"), "{error}");
+}
+
+#[tokio::test]
+async fn an_automatic_route_points_to_its_policy_and_is_not_listed_as_returning() {
+    let tailnet = tailnet().await;
+    let report = op::report_hostinfo(2, r#"{"Hostname":"phone","RoutableIPs":["10.0.0.0/24"]}"#);
+    tailnet.cluster.propose(report).await.unwrap();
+    let policy = r#"{"autoApprovers": {"routes": {"10.0.0.0/8": ["bob@"]}}}"#;
+    tailnet.ok("PUT", "/policy", json!({ "policy": policy })).await;
+    let record = last_record(&tailnet).await;
+    let policy_version = tailnet.cluster.state().current_policy_version();
+    let approval = ApproveRoutes {
+        node_id: 2,
+        routes: op::owned(&["10.0.0.0/24"]),
+        policy_version,
+        user_id: Some(2),
+        revertible: true,
+        ..ApproveRoutes::default()
+    };
+    let event = AuditEvent {
+        actor: "policy".to_owned(),
+        source: None,
+        action: "node.approve_routes".to_owned(),
+        target: format!("node 2 (phone), policy version {policy_version}"),
+    };
+    tailnet.cluster.propose_audited(approval.into(), event).await.unwrap();
+    let body = json!({"record": last_record(&tailnet).await});
+    let advice = format!("undo record {}", record.as_str().unwrap());
+    expect_error(&tailnet, "/undo", body, 409, &advice).await;
+
+    tailnet.ok("DELETE", "/node/2", json!({})).await;
+    tailnet.ok("POST", "/undo", json!({ "record": record })).await;
+    let response = tailnet.ok("POST", "/deleted/node/restore", json!({"ids": ["2"]})).await;
+    assert_eq!(response["nodes"][0]["approvedRoutes"], json!([]));
 }
 
 async fn tailnet() -> TestTailnet {

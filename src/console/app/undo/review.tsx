@@ -16,6 +16,7 @@ export interface RestoredNode {
   tags: string[];
   ipAddresses: string[];
   approvedRoutes: string[];
+  expired: boolean;
 }
 
 type Obstacle = { subject: string; reason: string };
@@ -28,7 +29,7 @@ interface Plan {
 }
 
 export const NODE_COLUMNS = {
-  Node: (node: RestoredNode) => node.name,
+  Node: (node: RestoredNode) => (node.expired ? `${node.name} (expired)` : node.name),
   Owner: (node: RestoredNode) => node.tags.join(', ') || node.user,
   Addresses: (node: RestoredNode) => node.ipAddresses.join(', '),
   Routes: (node: RestoredNode) => node.approvedRoutes.join(', '),
