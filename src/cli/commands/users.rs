@@ -276,6 +276,9 @@ async fn destroy(args: UserArgs, context: &mut Context<'_, '_>) -> anyhow::Resul
         "Do you want to remove the user {:?} ({}) and any associated preauthkeys?",
         user.name, user.id
     );
+    if !user.suspended_by.is_empty() && context.shows_preview() {
+        context.out.hint("The deletion of a suspended user is permanent.");
+    }
     if !context.confirm(&question, "User not destroyed")? {
         return Ok(());
     }

@@ -80,6 +80,13 @@ fn a_restored_node_with_an_expired_key_is_marked() {
     assert!(run(&replica, "nodes restore desk --force", "").unwrap().contains("must log in again"));
 }
 
+#[test]
+fn the_preview_says_that_a_suspended_user_cannot_be_restored() {
+    let replica = with_deleted_nodes();
+    run(&replica, "users suspend bob --force", "").unwrap();
+    assert!(run(&replica, "users destroy bob --dry-run", "").unwrap().contains("is permanent"));
+}
+
 fn with_deleted_nodes() -> Replica {
     let replica = Replica::start(async |socket| {
         let mut world = TestTailnet::new().await;
