@@ -4,6 +4,7 @@ use clap::Subcommand;
 use hydrascale_api_types::creators::{
     CONFIRM_SECRET, EntityJson, GET_LINEAGE, REVOKE_STOLEN, RevokeRequest,
 };
+use hydrascale_state::secret::{PREFIX_DIGITS, SecretKind};
 
 use super::nodes;
 use crate::context::Context;
@@ -35,9 +36,9 @@ pub enum CredentialsCommand {
 /// Runs a command of this group.
 pub async fn run(command: CredentialsCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     match command {
-        CredentialsCommand::Show { entity } => show(&entity, context).await,
+        CredentialsCommand::Show { entity } => show(&without_secret(&entity), context).await,
         CredentialsCommand::Revoke { entity, with_nodes } => {
-            revoke(&entity, with_nodes, context).await
+            revoke(&without_secret(&entity), with_nodes, context).await
         }
         CredentialsCommand::Confirm { entity } => {
             let answer = context.api()?.call(CONFIRM_SECRET.call([&entity])).await?;
@@ -95,6 +96,15 @@ async fn revoke(
         sections.push(section(STAYING, &answer.remaining));
     }
     context.out.result(&sections.join("\n"), &answer)
+}
+
+/// Replaces a whole API key by `api-key:PREFIX`, so that its secret is in no URL.
+fn without_secret(entity: &str) -> String {
+    match entity.strip_prefix(SecretKind::ApiKey.prefix()).and_then(|key| key.get(..PREFIX_DIGITS))
+    {
+        Some(prefix) => format!("api-key:{prefix}"),
+        None => entity.to_owned(),
+    }
 }
 
 fn describe(entity: &EntityJson) -> String {

@@ -87,6 +87,14 @@ fn the_preview_says_that_a_suspended_user_cannot_be_restored() {
     assert!(run(&replica, "users destroy bob --dry-run", "").unwrap().contains("is permanent"));
 }
 
+#[test]
+fn a_key_is_revoked_by_the_same_text_that_an_undo_takes() {
+    let replica = with_deleted_nodes();
+    let created = run(&replica, "apikeys create", "").unwrap();
+    let key = created.split_whitespace().rfind(|word| word.starts_with("hskey-api-")).unwrap();
+    run(&replica, &format!("credentials revoke {key} --force"), "").unwrap();
+}
+
 fn with_deleted_nodes() -> Replica {
     let replica = Replica::start(async |socket| {
         let mut world = TestTailnet::new().await;
