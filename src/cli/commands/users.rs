@@ -155,7 +155,13 @@ pub async fn run(
         UsersCommand::Deleted => deleted::list_users(context).await,
         UsersCommand::Undelete(args) => deleted::restore_users(args, context).await,
         UsersCommand::Suspend(args) => set_suspended(args, &SUSPEND_USER, context).await,
-        UsersCommand::Restore(args) => set_suspended(args, &RESTORE_USER, context).await,
+        UsersCommand::Restore(args) => {
+            let result = set_suspended(args, &RESTORE_USER, context).await;
+            if result.as_ref().is_err_and(|error| error.to_string().contains("there is no user")) {
+                context.out.hint("To bring back a deleted user, run `users undelete`.");
+            }
+            result
+        }
         UsersCommand::Offboard(args) => offboard::run(args, context).await,
         UsersCommand::Link(args) => link::run(args, context).await,
         UsersCommand::Role(RoleCommand::Set { user, role }) => {

@@ -52,6 +52,7 @@ fn a_deleted_node_is_reported_as_stolen_by_its_name_unless_another_node_has_it()
 fn the_restore_of_a_user_is_undone_by_its_record() {
     let replica = with_deleted_nodes();
     run(&replica, "users destroy bob --force", "").unwrap();
+    assert!(run(&replica, "users restore bob", "").unwrap_err().contains("users undelete"));
     run(&replica, "users undelete bob --force", "").unwrap();
     assert!(!run(&replica, "users deleted", "").unwrap().contains("bob"));
     let list = run(&replica, "audit list --action user.undelete -o json", "").unwrap();
