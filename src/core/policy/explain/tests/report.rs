@@ -87,7 +87,7 @@ fn a_report_is_complete_or_refused() {
     }
     assert_eq!(lines(&net, &to("db:5432")).len(), 300);
     let long_name = "h".repeat(5000);
-    let grant = json!({"src": ["autogroup:member"], "dst": [long_name], "ip": ["80"]});
+    let grant = json!({"src": ["autogroup:member", "*"], "dst": [long_name], "ip": ["80"]});
     let policy = json!({"hosts": {long_name: "10.1.2.3"}, "grants": vec![grant; 100]});
     let refused = access_report(&engine(&net, &policy.to_string()), &net.state, &to("*"), net.now);
     assert!(matches!(refused, Err(ReportError::TooLarge(_))));
@@ -112,6 +112,16 @@ fn a_public_address_without_a_usable_exit_node_has_a_note() {
     let rows = rows_with(&tailnet(), &grants, "8.8.8.8:53");
     let notes = Vec::from_iter(rows.iter().map(|row| row.notes.concat()));
     assert_eq!(notes, ["no rule allows an exit node", ""]);
+}
+
+#[test]
+fn a_long_list_of_nodes_is_not_repeated_for_each_person() {
+    let mut net = tailnet();
+    net.join(8, 108, "bob").unwrap();
+    let grants = json!([{"src": ["autogroup:member"], "dst": ["100.64.0.0/29"], "ip": ["80"]}]);
+    assert_eq!(rows_with(&net, &grants, "*")[0].hosts, ["100.64.0.0/29"]);
+    let rows = rows_with(&net, &grants, "100.64.0.0/24");
+    assert_eq!(rows[0].hosts, ["100.64.0.0/29 within 100.64.0.0/24"]);
 }
 
 fn rows_with(net: &Tailnet, grants: &Value, destination: &str) -> Vec<ReportRow> {

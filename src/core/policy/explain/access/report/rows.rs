@@ -25,8 +25,10 @@ use crate::selector::owner::Owner;
 use crate::sets::address_set::AddressSet;
 use crate::sets::node_set::NodeSet;
 
-/// Maximum memory of the rows, enough for more than 100,000.
-const BYTES_MAX: u64 = 128 << 20;
+/// Maximum memory of the rows, enough for about 250,000.
+const BYTES_MAX: u64 = 256 << 20;
+/// Maximum number of nodes whose names are repeated in the rows of all holders of a rule.
+const REPEATED_NODES_MAX: usize = 5;
 
 /// A permit, with the sources and the hosts that a query selects.
 pub(super) struct SelectedPermit<'a> {
@@ -95,7 +97,7 @@ impl<'a> Rows<'a> {
         let common = self.describe_rule(permit, source, postures);
         self.bytes.charge(row_bytes(&common), REPORT)?;
         let is_shared = permit.destination.owners() == Owners::Any;
-        let shared_names = is_shared.then(|| self.host_names(reached));
+        let shared_names = is_shared.then(|| self.host_names(permit, reached));
         let opens_ssh =
             permit.ports.iter().any(|open| Connection::SSH.is_within(open.protocol, &open.ports));
         for (holder, membership) in holders {
@@ -104,7 +106,7 @@ impl<'a> Rows<'a> {
             };
             let mut row = ReportRow { devices, ..common.clone() };
             if self.selection.group.is_none() || *holder == Holder::Group {
-                row.hosts = shared_names.clone().unwrap_or_else(|| self.host_names(&hosts));
+                row.hosts = shared_names.clone().unwrap_or_else(|| self.host_names(permit, &hosts));
             }
             self.describe_holder(&mut row, holder);
             self.describe_tenure(&mut row, holder, source, membership);
@@ -271,13 +273,28 @@ impl<'a> Rows<'a> {
         !row.ssh_users.is_empty()
     }
 
-    fn host_names(&self, hosts: &Hosts) -> Vec<String> {
+    /// Returns one name for all nodes that a permit opens, unless they are listed individually.
+    fn collective_name(&self, permit: &Permit<'_>, nodes: &NodeSet) -> Option<String> {
+        let (queried, _) = self.selection.destination.as_ref()?;
+        if nodes == self.wanted && nodes.len() > 1 {
+            return Some(queried.clone());
+        }
+        let is_repeated = self.selection.user.is_none()
+            && self.selection.group.is_none()
+            && permit.destination.owners() == Owners::Any;
+        // A rule with `via` opens only some of the nodes in its destination.
+        if !is_repeated || nodes.len() <= REPEATED_NODES_MAX || !permit.destination.via.is_empty() {
+            return None;
+        }
+        let opened = self.spellings.get(permit.destination.selector);
+        Some(if queried == "*" { opened.to_owned() } else { format!("{opened} within {queried}") })
+    }
+
+    fn host_names(&self, permit: &Permit<'_>, hosts: &Hosts) -> Vec<String> {
         let table = &self.engine.table;
-        let mut names = match &self.selection.destination {
-            Some((name, _)) if hosts.nodes == *self.wanted && hosts.nodes.len() > 1 => {
-                vec![name.clone()]
-            }
-            _ => table.nodes_at(&hosts.nodes).map(|node| self.node_name(node.id)).collect(),
+        let mut names = match self.collective_name(permit, &hosts.nodes) {
+            Some(name) => vec![name],
+            None => table.nodes_at(&hosts.nodes).map(|node| self.node_name(node.id)).collect(),
         };
         if !hosts.addresses.is_empty() {
             let mut services = BTreeSet::new();

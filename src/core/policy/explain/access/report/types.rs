@@ -51,8 +51,9 @@ pub struct ReportRow {
     pub source: String,
     /// Destination of the rule.
     pub destination: String,
-    /// Nodes, services and addresses that are reached. The queried destination stands for all of its
-    /// nodes. In the report on a group, only the group's own rows have this list.
+    /// Nodes, services and addresses that are reached. A selector stands for all of its nodes, and
+    /// `A within B` for the nodes in both. In the report on a group,
+    /// only the group's own rows have this list.
     pub hosts: Vec<String>,
     /// Ports as in the `ip` of a grant, and capabilities as `app:NAME VALUE`.
     pub ports: Vec<String>,
