@@ -224,6 +224,11 @@ impl Tailscaled {
         Ok(serde_json::from_str(&self.get("status").await?)?)
     }
 
+    /// Returns the DERP map (`tailcfg.DERPMap`); null if the client has none.
+    pub async fn derp_map(&self) -> Result<Value> {
+        Ok(serde_json::from_str(&self.get("derpmap").await?)?)
+    }
+
     /// Returns the status of the peer whose DNS name starts with `name` (`ipnstate.PeerStatus`).
     pub async fn peer(&self, name: &str) -> Result<Value> {
         let status = self.status().await?;

@@ -48,6 +48,8 @@ async fn delete_and_undo(context: &Context, size: usize) -> Result<()> {
     script.ok("PUT", "/policy", json!({ "policy": "{}" })).await?;
     for client in [&server, &laptop, &stolen] {
         wait_logged_out(client).await?;
+        let relays = client.derp_map().await?;
+        ensure!(relays.is_null(), "a deleted client still has relays to dial: {relays}");
     }
     laptop = laptop.restart(Program::Tailscale).await?;
     laptop.expect_status("/register/").await?;

@@ -321,6 +321,7 @@ async fn a_client_whose_node_is_unknown_is_told_to_log_in_once() {
     tokio::time::advance(limits::UNKNOWN_NODE_GRACE).await;
     let message = session.map(&request).await.next().await.unwrap();
     assert_eq!(message["Node"]["Expired"], true);
+    assert!(message["DERPMap"].is_null(), "anyone can request this message");
     assert_eq!(status().await, StatusCode::NOT_FOUND);
 }
 

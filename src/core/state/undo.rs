@@ -130,6 +130,15 @@ impl State {
         self.as_deleted_node(self.journal.find(Key::DeletedNode(id)).last()?)
     }
 
+    /// Returns true if an undo has restored the node, and it has not been online since.
+    pub fn is_newly_restored(&self, node: &Node) -> bool {
+        let field = Field { kind: FieldKind::Node, id: node.id.0, name: String::new() };
+        let last_seen_ms = node.last_seen.map(|at| at.unix_ms());
+        let mut changes = self.journal.find(Key::Field(field));
+        changes.any(|change| change.is_undo && Some(change.at_ms) == last_seen_ms)
+            && self.map_stream(node.id).is_none()
+    }
+
     /// Returns the deleted users of the journal, in the order of their deletion.
     pub fn deleted_users(&self) -> impl Iterator<Item = Deleted<User>> {
         self.journal().filter_map(|change| self.as_deleted_user(change))

@@ -39,6 +39,9 @@ const CUT_OFF_SPREAD: Duration = Duration::from_secs(1);
 /// Time after which a client is made to store a wider packet filter. That costs it a rebuild of its
 /// netmap, which all joins of this time share.
 pub(super) const STORE_FILTER_AFTER: Duration = Duration::from_secs(5 * 60);
+/// Time for the client of a restored node to apply its first map. It skips a netmap if the next one
+/// has already arrived.
+const RECONNECT_RELAY_AFTER: Duration = Duration::from_secs(2);
 
 /// Destination of a stream's frames.
 pub trait FrameSink: Send {
@@ -99,6 +102,7 @@ pub(super) struct Driver<'a> {
     keep_alive_at: Instant,
     leave_at: Option<Instant>,
     store_at: Option<Instant>,
+    reconnect_at: Option<Instant>,
 }
 
 impl<'a> Driver<'a> {
@@ -120,6 +124,7 @@ impl<'a> Driver<'a> {
             keep_alive_at: next_keep_alive(),
             leave_at: None,
             store_at: None,
+            reconnect_at: None,
         }
     }
 
@@ -152,6 +157,8 @@ impl<'a> Driver<'a> {
         self.send_full_map(sink).await?;
         // Not earlier: a router that waits for its first map must not fail a probe.
         self.requests.open();
+        self.reconnect_at =
+            self.stream.needs_relay_reconnect().then(|| Instant::now() + RECONNECT_RELAY_AFTER);
         let service = *self.service.borrow();
         if !was_cut_off || service != ServiceState::CutOff {
             self.schedule_leave(service);
@@ -180,7 +187,7 @@ impl<'a> Driver<'a> {
         }
         let store_at = || self.store_at.unwrap_or_else(|| coarse_deadline(STORE_FILTER_AFTER));
         self.store_at = self.stream.has_unstored_filter().then(store_at);
-        let deadlines = [self.leave_at, self.store_at].into_iter().flatten();
+        let deadlines = [self.leave_at, self.store_at, self.reconnect_at].into_iter().flatten();
         let due = deadlines.fold(self.keep_alive_at, Instant::min);
         if timer.is_elapsed() || timer.deadline() > due {
             timer.as_mut().reset(due);
@@ -262,6 +269,9 @@ impl<'a> Driver<'a> {
         let now = Instant::now();
         if self.leave_at.is_some_and(|at| at <= now) {
             return self.hand_off_step(0).ok_or(StreamEnd::HandedOff);
+        }
+        if self.reconnect_at.take_if(|at| *at <= now).is_some() {
+            return Ok(self.stream.reconnect_relay(&context.feed.netmap_input()));
         }
         if self.store_at.is_some_and(|at| at <= now) {
             return Ok(self.stream.store_filter());

@@ -77,6 +77,8 @@ pub(super) struct MapStream {
     warn_at: Option<Timestamp>,
     /// True if the node has Funnel on. Its messages then also depend on the policy and the ingresses.
     has_funnel: bool,
+    /// True until the client of a restored node has got [`Self::reconnect_relay`].
+    needs_relay_reconnect: bool,
 }
 
 /// Next action of the driver.
@@ -113,7 +115,10 @@ impl Step {
 impl MapStream {
     /// Creates the stream of a node that `found` contains.
     pub(super) fn new(request: StreamRequest, found: Arc<State>) -> Self {
-        let node_key = found.node(request.node_id).map(|node| node.node_key);
+        let node = found.node(request.node_id);
+        let node_key = node.map(|node| node.node_key);
+        let needs_relay_reconnect = request.kind == MapKind::Stream
+            && node.is_some_and(|node| found.is_newly_restored(node));
         Self {
             request,
             node_key,
@@ -129,6 +134,7 @@ impl MapStream {
             shown_notices: Notices::default(),
             warn_at: None,
             has_funnel: false,
+            needs_relay_reconnect,
         }
     }
 
@@ -169,6 +175,14 @@ impl MapStream {
         if service.warns() || self.service.warns() || has_own {
             self.announce(service, &mut message);
         }
+        self.needs_relay_reconnect &= !is_expired;
+        if self.needs_relay_reconnect
+            && let Some(regions) = message.derp_map.as_mut().and_then(|map| map.regions.as_mut())
+        {
+            for region in regions.values_mut() {
+                region.region_name.push_str(" (reconnecting)");
+            }
+        }
         (self.service, self.is_expired) = (service, is_expired);
         self.sent_version = input.version();
         self.input = Some(Arc::clone(input));
@@ -205,6 +219,20 @@ impl MapStream {
     pub(super) fn store_filter(&mut self) -> Step {
         self.has_unstored_filter = false;
         Step::Send(encode(&rebuild_message(), self.encoding()))
+    }
+
+    /// Returns true if the client needs [`Self::reconnect_relay`].
+    pub(super) const fn needs_relay_reconnect(&self) -> bool {
+        self.needs_relay_reconnect
+    }
+
+    /// Returns the message that gives the regions their usual names again. The official client
+    /// leaves its home relay when its node is deleted, and connects again only if the definition of
+    /// the region changes (`magicsock.Conn.SetDERPMap`).
+    pub(super) fn reconnect_relay(&mut self, input: &NetmapInput) -> Step {
+        self.needs_relay_reconnect = false;
+        let message = MapResponse { derp_map: Some(input.derp_map()), ..MapResponse::default() };
+        Step::Send(encode(&message, self.encoding()))
     }
 
     /// Returns true if computing the step for a delta takes long.

@@ -185,3 +185,34 @@ async fn a_home_relay_that_was_sent_without_a_leader_and_never_committed_is_take
     assert!(peers.any(|peer| peer.home_derp.0 == 0), "{sent:?}");
     assert!(sent.iter().all(|message| message.peers.is_empty()), "no full map: {sent:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_restored_node_is_made_to_connect_to_its_home_relay_once() {
+    let mut replica = Replica::with_nodes(1).await;
+    let cluster = replica.cluster.clone();
+    cluster.finalize_upgrade().await.unwrap();
+    let policy = r#"{"derpMap": {"OmitDefaultRegions": true, "Regions":
+        {"7": {"RegionName": "Oslo", "Nodes": [{"Name": "a", "HostName": "b"}]}}}}"#;
+    cluster.ok(op::set_policy(policy)).await;
+    let audited = |op| {
+        pb::command::Op::Audited(Box::new(pb::Audited {
+            precondition: None,
+            command: Some(Box::new(pb::Command { op: Some(op) })),
+            entry: Some(pb::AuditEntry { actor: "socket".to_owned(), ..Default::default() }),
+            caller: None,
+        }))
+    };
+    cluster.ok(audited(op::delete_node(1))).await;
+    let changes = vec![cluster.state().deleted_node(NodeId(1)).unwrap().change];
+    cluster.ok(audited(pb::Undo { changes, policy_references: None }.into())).await;
+    settle().await;
+
+    for expected in [vec!["Oslo (reconnecting)", "Oslo"], vec!["Oslo"]] {
+        let mut frames = replica.stream(NodeId(1));
+        sleep(Duration::from_secs(10)).await;
+        let messages = settled(&mut frames).await;
+        let maps = messages.into_iter().filter_map(|message| message.derp_map?.regions);
+        let names: Vec<_> = maps.flatten().map(|(_, region)| region.region_name).collect();
+        assert_eq!(names, expected);
+    }
+}
