@@ -2,6 +2,7 @@
 
 mod networks;
 mod reader;
+mod source_list;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -14,6 +15,7 @@ use ipnet::IpNet;
 pub use self::networks::Networks;
 use self::networks::{family, routed};
 pub use self::reader::InboundReader;
+use self::source_list::SourceList;
 use crate::explain::Owners;
 pub use crate::explain::access::services::Services;
 use crate::explain::access::services::short_name;
@@ -51,8 +53,8 @@ pub struct Inbound {
     /// Addresses of all nodes, sorted.
     addresses: Rc<[IpAddr]>,
     admissions: Vec<Admission>,
-    /// Rules of the filter, each with a hash in place of its sources.
-    filter: Vec<(u64, FilterRule)>,
+    /// Rules of the filter, with their sources taken out.
+    filter: Vec<(Rc<SourceList>, FilterRule)>,
     ssh: SshPolicy,
     /// Indexes of the SSH rules, by the addresses of their principals.
     logins: BTreeMap<IpAddr, Vec<usize>>,

@@ -1,28 +1,25 @@
 //! Decoding of packet filters and SSH policies.
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::IpAddr;
 use std::rc::Rc;
 
 use hydrascale_types::Meter;
 use hydrascale_types::tailcfg::{FilterRule, PortRange, SshPolicy};
 
+use super::source_list::{ListPart, SourceList};
 use super::{Admission, ENTRY_STEPS, Inbound, Services, Sources};
 use crate::budget::allowance::LIST_REFERENCE;
 use crate::budget::caps_bytes;
 use crate::engine::Engine;
 use crate::explain::access::services::capability_names;
 use crate::filter::source_sets::parse;
+use crate::plan::term::TermNo;
 use crate::plan::{SourceFormat, SourceNo};
 use crate::sets::address_set::AddressSet;
-use crate::sets::node_set::NodeSet;
 use crate::sets::ranges::everything;
 
-/// Sources, with a hash of their addresses unless there are none.
-type SourceList = (Option<u64>, Sources);
-
-/// Reader for the nodes of one engine. It resolves each list of sources once.
+/// Reader for the nodes of one engine. It resolves each term and each list of sources once.
 pub struct InboundReader<'a> {
     engine: &'a Engine,
     meter: &'a Meter,
@@ -30,6 +27,7 @@ pub struct InboundReader<'a> {
     subnets: AddressSet,
     /// Lists of sources, by their entries.
     lists: BTreeMap<Vec<String>, Rc<SourceList>>,
+    terms: BTreeMap<TermNo, Rc<ListPart>>,
 }
 
 impl<'a> InboundReader<'a> {
@@ -37,7 +35,14 @@ impl<'a> InboundReader<'a> {
     pub fn new(engine: &'a Engine, mut addresses: Vec<IpAddr>, meter: &'a Meter) -> Self {
         addresses.sort_unstable();
         let subnets = AddressSet::of(engine.table.approved_routes.subnet_routes().copied());
-        Self { engine, meter, addresses: addresses.into(), subnets, lists: BTreeMap::new() }
+        Self {
+            engine,
+            meter,
+            addresses: addresses.into(),
+            subnets,
+            lists: BTreeMap::new(),
+            terms: BTreeMap::new(),
+        }
     }
 
     /// Reads the results of one node; the filter can be an [`Engine::abridged_filter`]. Rules are
@@ -48,7 +53,7 @@ impl<'a> InboundReader<'a> {
         let mut filter = Vec::new();
         for mut rule in rules.into_iter().take_while(|_| !meter.is_exceeded()) {
             let list = self.list(std::mem::take(&mut rule.src_ips));
-            let (hash, sources) = &*list;
+            let sources = &list.sources;
             for opened in opened_by(&rule, meter).into_iter().take_while(|_| !meter.is_exceeded()) {
                 let all = merged.entry(opened).or_default();
                 all.nodes.add(&sources.nodes);
@@ -56,7 +61,9 @@ impl<'a> InboundReader<'a> {
                 meter.add(all.nodes.words().len() + all.subnets.ranges().len() * ENTRY_STEPS);
             }
             // A rule whose list turns out to be empty is not sent.
-            filter.extend(hash.map(|hash| (hash, rule)));
+            if !list.is_empty() {
+                filter.push((list, rule));
+            }
         }
         let mut logins: BTreeMap<IpAddr, Vec<usize>> = BTreeMap::new();
         for (index, rule) in ssh.rules.iter().enumerate() {
@@ -77,39 +84,50 @@ impl<'a> InboundReader<'a> {
         if let Some(known) = self.lists.get(&texts) {
             return Rc::clone(known);
         }
-        let entries = texts.iter().filter_map(|text| match text.strip_prefix(LIST_REFERENCE) {
-            Some(number) => self.referenced(number.parse().ok()?),
-            None => parse(text),
-        });
-        // The addresses of services are removed only from the lists that are written.
-        let all = AddressSet::union_of(&Vec::from_iter(entries))
-            .minus(&self.engine.plan.services_in_sources);
-        let mut nodes = NodeSet::default();
-        for range in all.ranges() {
-            let (first, last) = range.ends();
-            let start = self.addresses.partition_point(|address| *address < first);
-            let inside = self.addresses.iter().skip(start).take_while(|address| **address <= last);
-            nodes.insert_range(start..start + inside.count());
+        let (mut parts, mut written) = (Vec::new(), Vec::new());
+        for text in &texts {
+            match text.strip_prefix(LIST_REFERENCE).and_then(|number| number.parse().ok()) {
+                Some(number) => parts.extend(self.referenced(number)),
+                None => written.extend(parse(text)),
+            }
         }
-        self.meter.add(8 * (all.ranges().len() + nodes.words().len()));
-        let hash = (!all.is_empty())
-            .then(|| BuildHasherDefault::<DefaultHasher>::default().hash_one(&all));
-        let list = Rc::new((hash, Sources { nodes, subnets: all.intersection(&self.subnets) }));
+        parts.push(self.part(&AddressSet::union_of(&written)));
+        let ranges: usize = parts.iter().map(|part| part.addresses.ranges().len()).sum();
+        self.meter.add(8 * ranges + (8 + parts.len()) * (self.addresses.len() / 64));
+        let list = Rc::new(SourceList::new(parts));
         self.lists.insert(texts, Rc::clone(&list));
         list
     }
 
-    /// Returns the addresses that a filter lists for a source of the plan.
-    fn referenced(&self, number: SourceNo) -> Option<AddressSet> {
-        let Engine { plan, terms, table, .. } = self.engine;
-        let source = plan.sources.get(number)?;
+    /// Returns what a filter lists for a source of the plan.
+    fn referenced(&mut self, number: SourceNo) -> Vec<Rc<ListPart>> {
+        let (engine, meter) = (self.engine, self.meter);
+        let Some(source) = engine.plan.sources.get(number) else {
+            return Vec::new();
+        };
         if source.format == SourceFormat::Any {
-            return Some(everything().clone());
+            return vec![self.part(everything())];
         }
-        let listed = Vec::from_iter(terms.each(&source.terms).map(|term| terms.for_listing(term)));
-        let sets =
-            listed.iter().flat_map(|term| [&term.scope.addresses, term.node_addresses(table)]);
-        Some(AddressSet::union_of(sets.inspect(|set| self.meter.add(set.ranges().len()))))
+        let terms = source.terms.iter().take_while(|_| !meter.is_exceeded());
+        terms.filter_map(|term| self.term(*term)).collect()
+    }
+
+    fn term(&mut self, number: TermNo) -> Option<Rc<ListPart>> {
+        if let Some(known) = self.terms.get(&number) {
+            return Some(Rc::clone(known));
+        }
+        let Engine { terms, table, .. } = self.engine;
+        let listed = terms.for_listing(terms.resolved(number)?);
+        let part = self.part(&listed.scope.addresses.union(listed.node_addresses(table)));
+        self.meter.add(part.addresses.ranges().len() * ENTRY_STEPS + self.addresses.len() / 8);
+        self.terms.insert(number, Rc::clone(&part));
+        Some(part)
+    }
+
+    fn part(&self, listed: &AddressSet) -> Rc<ListPart> {
+        // The addresses of services are removed only from the lists that are written.
+        let addresses = listed.minus(&self.engine.plan.services_in_sources);
+        Rc::new(ListPart::new(addresses, &self.addresses, &self.subnets))
     }
 }
 
