@@ -1,6 +1,7 @@
 //! Gained and lost access, from the peers, routes, packet filters and SSH policies of both states.
 
 mod scan;
+mod unaffected;
 
 use std::collections::BTreeMap;
 
@@ -58,7 +59,14 @@ impl AccessDiff {
         let cohorts = Cohorts::of(sides, meter).unwrap_or_default();
         let mut merged: BTreeMap<Row, Vec<CohortNo>> = BTreeMap::new();
         let mut scan = Scan::new(sides, &cohorts, first_source, meter);
-        for (number, cohort) in cohorts.all.iter().enumerate() {
+        let unaffected = scan.unaffected();
+        for (number, cohort) in cohorts.all.iter().enumerate().take_while(|_| !meter.is_exceeded())
+        {
+            if cohort.is_steady
+                && unaffected.as_ref().is_some_and(|nodes| nodes.contains(cohort.first, meter))
+            {
+                continue;
+            }
             let (rows, changed) = scan.compare(number, cohort);
             // A result that was cut short would show changes that do not exist.
             if meter.is_exceeded() {

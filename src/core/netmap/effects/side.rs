@@ -110,14 +110,16 @@ impl Side {
         reader.read(filter, input.engine.ssh_policy(id))
     }
 
-    pub(super) fn routes(&self, viewer: NodeId, meter: &Meter) -> Routes {
+    /// Returns the routes of a viewer through the carriers in `among`.
+    pub(super) fn routes(&self, viewer: NodeId, among: &BTreeSet<NodeId>, meter: &Meter) -> Routes {
         let input = &self.input;
         let mut routes = Routes::default();
         if !self.is_served(viewer) {
             return routes;
         }
-        meter.add(self.carriers.len() * TEST_STEPS);
-        let carriers = self.carriers.iter().copied().take_while(|_| !meter.is_exceeded());
+        meter.add(among.len() * TEST_STEPS);
+        let carriers =
+            self.carriers.intersection(among).copied().take_while(|_| !meter.is_exceeded());
         for peer in carriers.filter(|peer| *peer != viewer && input.engine.sees(viewer, *peer)) {
             let subnets = input.subnet_routes(viewer, peer);
             let services = BTreeSet::from_iter(input.service_routes(viewer, peer));

@@ -369,15 +369,12 @@ fn a_comparison_at_its_limit_says_so_and_invents_nothing() {
     let net = tailnet();
     let same = input(&net);
     for limit in (0..6000).step_by(100) {
-        let comparison = Comparison::within(
-            [&same, &same],
-            &Authority::UNLIMITED,
-            &config(),
-            net.now,
-            &Meter::new("steps", limit),
-        );
+        let meter = Meter::new("steps", limit);
+        let comparison =
+            Comparison::within([&same, &same], &Authority::UNLIMITED, &config(), net.now, &meter);
         let effects = comparison.effects(&Authority::UNLIMITED);
-        assert_eq!(risks(&effects), ["incomplete"]);
+        assert!(limit > 0 || meter.is_exceeded());
+        assert_eq!(risks(&effects) == ["incomplete"], meter.is_exceeded());
         assert!(effects.sections().is_empty());
     }
 }

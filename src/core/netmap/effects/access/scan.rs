@@ -8,6 +8,7 @@ use hydrascale_policy::inbound::{Inbound, InboundReader, Matches, Networks, Serv
 use hydrascale_types::{Meter, NodeId};
 use ipnet::IpNet;
 
+use super::unaffected::Unaffected;
 use super::{Direction, Group, Row};
 use crate::effects::cohorts::{Cohort, CohortNo, Cohorts};
 use crate::effects::parts::Part;
@@ -65,6 +66,14 @@ impl<'a> Scan<'a> {
         scan
     }
 
+    /// Returns the nodes that need no comparison; `None` if a source gains or loses addresses, which
+    /// changes its access even at nodes that keep their netmaps.
+    pub(super) fn unaffected(&self) -> Option<Unaffected<'a>> {
+        let refiltered = self.carriers.iter().filter(|(_, carrier)| !carrier.has_same_filter);
+        (self.unsteady.is_empty() && !self.meter.is_exceeded())
+            .then(|| Unaffected::new(self.sides, refiltered.map(|(id, _)| *id).collect()))
+    }
+
     /// Returns the rows of a cohort, each with an empty end in its place, and the parts that differ.
     pub(super) fn compare(&mut self, number: CohortNo, cohort: &Cohort) -> (Vec<Row>, Vec<Part>) {
         let (id, meter) = (cohort.first, self.meter);
@@ -72,7 +81,7 @@ impl<'a> Scan<'a> {
         let peers = self.sides.each_ref().map(|side| side.peers(id));
         meter.add(peers[0].len() + peers[1].len());
         let routes = self.sides.each_ref().map(|side| match is_source {
-            true => side.routes(id, meter),
+            true => side.routes(id, &side.carriers, meter),
             false => Routes::default(),
         });
         let mut rows = self.rows_to_networks(cohort, &routes);
