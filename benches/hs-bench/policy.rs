@@ -185,7 +185,6 @@ fn change(name: &str, team: &mut Team) -> Result<Change> {
     let n = team.nodes;
     match name {
         "rule" => team.set_policy(Some(501)),
-        "open" => team.set_policy_text("{}".to_owned()),
         "tag" => team.retag(n / 6 * 3 + 2),
         "node" => team.add_node(n),
         "router" => team.add_node(n + 20),

@@ -14,6 +14,8 @@ use hydrascale_proto::state::v1::{self, Command, outcome};
 use hydrascale_state::{ApplyContext, Change, State};
 use hydrascale_types::Timestamp;
 
+/// Time of all commands.
+pub(super) const NOW: Timestamp = Timestamp::from_unix_ms(1_700_000_000_000);
 const GROUPS: usize = 40;
 const TAGS: usize = 25;
 const RULES: usize = 1_000;
@@ -43,7 +45,8 @@ pub(super) enum Kind {
 pub(super) struct Team {
     pub(super) state: State,
     pub(super) nodes: usize,
-    index: u64,
+    /// Index of the last command.
+    pub(super) index: u64,
 }
 
 pub(super) fn rules() -> Vec<TeamRule> {
@@ -142,11 +145,7 @@ impl Team {
     /// Applies a command. A refusal is an error.
     fn apply(&mut self, op: Op) -> anyhow::Result<(u64, Change)> {
         self.index += 1;
-        let ctx = ApplyContext {
-            index: self.index,
-            now: Timestamp::from_unix_ms(1_700_000_000_000),
-            level: 1,
-        };
+        let ctx = ApplyContext { index: self.index, now: NOW, level: 1 };
         let applied = self.state.apply(&ctx, &Command { op: Some(op) })?;
         match applied.outcome.result {
             Some(outcome::Result::Done(done)) => Ok((done.id, applied.change)),
@@ -219,12 +218,8 @@ impl Team {
 
     /// Sets the policy. Rule `moved` has another destination than usual.
     pub(super) fn set_policy(&mut self, moved: Option<usize>) -> anyhow::Result<Change> {
-        self.set_policy_text(policy(self.nodes, moved))
-    }
-
-    pub(super) fn set_policy_text(&mut self, text: String) -> anyhow::Result<Change> {
         let (_, change) = self.apply(Op::SetPolicy(v1::SetPolicy {
-            text,
+            text: policy(self.nodes, moved),
             author: "bench".into(),
             ..Default::default()
         }))?;
@@ -233,12 +228,16 @@ impl Team {
 
     /// Changes the tags of a server.
     pub(super) fn retag(&mut self, node: usize) -> anyhow::Result<Change> {
+        let op = self.retag_command(node)?;
+        Ok(self.apply(op)?.1)
+    }
+
+    pub(super) fn retag_command(&self, node: usize) -> anyhow::Result<Op> {
         let node = self.state.nodes().nth(node).context("no such node")?;
-        let op = Op::SetNodeTags(v1::SetNodeTags {
+        Ok(Op::SetNodeTags(v1::SetNodeTags {
             node_id: node.id.0,
             tags: vec!["tag:t5".to_owned()],
             keep: None,
-        });
-        Ok(self.apply(op)?.1)
+        }))
     }
 }
