@@ -53,7 +53,7 @@ enum Forecast {
     Known(Box<DryRun>),
     /// The replica cannot compute the effects now, for this reason.
     Unknown(String),
-    /// The replica has no dry runs, or refuses the change. The real request reports a refusal.
+    /// The replica refuses the change. The real request reports why.
     Refused,
 }
 
@@ -133,6 +133,10 @@ impl ApiClient {
     async fn forecast(&self, request: &ApiRequest<'_>) -> Result<Forecast, ClientError> {
         let response = match self.deliver_dry_run(request).await {
             Err(ClientError::Unavailable(reason)) => return Ok(Forecast::Unknown(reason)),
+            Err(ClientError::NoDryRun(address)) => {
+                let reason = format!("a preview needs version 0.2.0, and {address} is older");
+                return Ok(Forecast::Unknown(reason));
+            }
             result => result?,
         };
         if response.status.is_client_error() && response.status != StatusCode::TOO_MANY_REQUESTS {
@@ -144,13 +148,7 @@ impl ApiClient {
     }
 
     async fn require_dry_run(&self, request: &ApiRequest<'_>) -> Result<DryRun, ClientError> {
-        let response = self.waiting_longer(DRY_RUN_TIME).deliver_dry_run(request).await?;
-        if response.status == StatusCode::NOT_FOUND
-            && response.problem().contains("no such API route")
-        {
-            return Err(ClientError::NoDryRun(response.address.to_string()));
-        }
-        response.decode()
+        self.waiting_longer(DRY_RUN_TIME).deliver_dry_run(request).await?.decode()
     }
 
     async fn deliver_dry_run(&self, request: &ApiRequest<'_>) -> Result<ApiResponse, ClientError> {
@@ -158,6 +156,12 @@ impl ApiClient {
         match Box::pin(self.deliver(&dry_run)).await {
             Err(ClientError::Unknown { address, reason }) => {
                 Err(ClientError::Unavailable(format!("{address}: {reason}")))
+            }
+            Ok(response)
+                if response.status == StatusCode::NOT_FOUND
+                    && response.problem().contains("no such API route") =>
+            {
+                Err(ClientError::NoDryRun(response.address.to_string()))
             }
             result => result,
         }

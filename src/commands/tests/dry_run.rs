@@ -214,3 +214,14 @@ fn without_a_preview_a_dry_run_fails_and_a_terminal_still_deletes() {
         terminal.expect_result("Deleted node laptop");
     }
 }
+
+#[test]
+fn a_terminal_asks_before_a_change_that_an_old_replica_cannot_preview() {
+    let replica = start_refusing(is_dry_run, StatusCode::NOT_FOUND, "there is no such API route");
+    for (answer, result) in [("n", "Nothing was changed"), ("y", "added tag:ci")] {
+        let mut terminal = Terminal::run(&replica, "hydrascale nodes tag laptop --add tag:ci");
+        terminal.expect_question(&["a preview needs version 0.2.0", "Apply this change?"]);
+        terminal.answer(answer);
+        terminal.expect_result(result);
+    }
+}

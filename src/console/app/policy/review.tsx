@@ -1,7 +1,7 @@
 // Effect of a policy before it is saved: its differences in text and in access.
 
 import { asError } from '../api';
-import { type DryRun, isInconclusive } from '../dry_run';
+import { type DryRun, TOO_OLD, isInconclusive } from '../dry_run';
 import { Effects, UnknownEffects } from '../effects';
 import { type DialogProps, type Values, openLater } from '../form';
 import { machineName } from '../machines/list';
@@ -25,15 +25,15 @@ export const openReview = ({ title, ...props }: ReviewProps) => openLater(title,
 async function review({ before, after, preview, save, ...dialog }: Omit<ReviewProps, 'title'>) {
   let difference;
   let shown: DryRun | undefined;
-  let reason = 'it needs version 0.2.0';
+  let reason = TOO_OLD;
   try {
     const policy = await after;
     difference = [<h3>Text</h3>, <Diff before={before} after={policy} />];
     shown = await preview(policy);
   } catch (thrown) {
     const error = asError(thrown);
-    if (isInconclusive(error)) reason = error.message;
-    else if (!error.message.includes('no such API route')) return { content: [failure(error), difference] };
+    if (!isInconclusive(error)) return { content: [failure(error), difference] };
+    reason = error.message;
   }
   const content = [shown ? <Effects of={shown} /> : <UnknownEffects reason={reason} />, difference];
   return { ...dialog, content, action: save && ((values: Values) => save(values, shown)) };
