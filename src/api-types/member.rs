@@ -29,7 +29,7 @@ pub const EXPIRE_OWN_NODE: Endpoint<NoBody, Empty, 1> =
 
 pub const DELETE_OWN_NODE: Endpoint<NoBody, Empty, 1> =
     Endpoint::v1(Delete, "/me/node/{id}", WriteOwn(None), "node.delete")
-        .openapi("deleteOwnNode", "Delete one of your nodes")
+        .openapi("deleteOwnNode", "Delete one of your nodes permanently")
         .parameters(&[NODE_ID]);
 
 pub const LIST_REACHABLE: Endpoint<NoBody, Reachable> =
@@ -67,6 +67,18 @@ pub struct OwnNodes {
     /// Value for `tailscale up --login-server`.
     pub login_server: String,
     pub nodes: Vec<OwnNode>,
+    /// Deleted nodes that an administrator can still restore, unless you delete them too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub deleted: Vec<OwnDeletedNode>,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct OwnDeletedNode {
+    pub id: String,
+    pub name: String,
+    #[schema(value_type = Time)]
+    pub deleted_at: Timestamp,
 }
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]

@@ -29,8 +29,10 @@ impl Oracle {
             }
         }
         let deleted = self.deletions.nodes.keys().copied();
-        let stolen =
-            Vec::from_iter(deleted.filter(|id| text.contains(&format!("/node/{id}/stolen"))));
+        let stolen = Vec::from_iter(deleted.filter(|id| {
+            text.contains(&format!("/node/{id}/stolen"))
+                || text.contains(&format!("DELETE /v1/me/node/{id}:"))
+        }));
         for id in stolen {
             self.deletions.permanent.insert(id);
             self.count("nodes deleted as stolen");

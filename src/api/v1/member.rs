@@ -8,7 +8,9 @@ pub(crate) mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_api_types::member::{self as endpoints, Destination, OwnNode, OwnNodes, Reachable};
+use hydrascale_api_types::member::{
+    self as endpoints, Destination, OwnDeletedNode, OwnNode, OwnNodes, Reachable,
+};
 use hydrascale_api_types::{Empty, NoBody};
 use hydrascale_cluster::ProposeError;
 use hydrascale_netmap::NetmapInput;
@@ -61,7 +63,18 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<OwnNodes> {
         expiry: node.expires_at,
         problems: problems(&input, node, postures.get(&node.id), now),
     });
-    Ok(OwnNodes { nodes: nodes.collect(), login_server: call.server_url().to_owned() })
+    // The input of netmaps does not follow changes of the journal.
+    let current = call.state();
+    let deleted = current.deleted_nodes_of(user).map(|deleted| OwnDeletedNode {
+        id: deleted.row.id.to_string(),
+        name: deleted.row.given_name,
+        deleted_at: deleted.deleted_at,
+    });
+    Ok(OwnNodes {
+        nodes: nodes.collect(),
+        deleted: deleted.collect(),
+        login_server: call.server_url().to_owned(),
+    })
 }
 
 fn dns_name(node: &Node, base_domain: &str) -> String {
@@ -135,11 +148,15 @@ async fn reachable(call: Call, _: Path<0>, _: NoBody) -> ApiResult<Reachable> {
     list.await
 }
 
-/// Returns the ID of one of the caller's nodes. Apply checks the owner again.
+/// Returns the ID of one of the caller's nodes, even a deleted one. Apply checks the owner again.
 fn own_node(state: &State, caller: &Caller, id: &str) -> ApiResult<u64> {
     let id = parse_id(id, "path.nodeId")?;
     let user = caller.person()?.id;
-    match state.node(NodeId(id)).is_some_and(|node| node.user_id == Some(user)) {
+    let owner = match state.node(NodeId(id)) {
+        Some(node) => node.user_id,
+        None => state.deleted_node(NodeId(id)).and_then(|deleted| deleted.row.user_id),
+    };
+    match owner == Some(user) {
         true => Ok(id),
         false => Err(ApiError::not_found(format!("you have no node {id}"))),
     }

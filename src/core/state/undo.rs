@@ -125,6 +125,11 @@ impl State {
         self.journal().filter_map(|change| self.as_deleted_node(change))
     }
 
+    /// Returns the deleted nodes of a user, in the order of their deletion.
+    pub fn deleted_nodes_of(&self, user: UserId) -> impl Iterator<Item = Deleted<Node>> {
+        self.journal.find(Key::Owner(user)).filter_map(|change| self.as_deleted_node(change))
+    }
+
     /// Returns the deleted node with this ID.
     pub fn deleted_node(&self, id: NodeId) -> Option<Deleted<Node>> {
         self.as_deleted_node(self.journal.find(Key::DeletedNode(id)).last()?)

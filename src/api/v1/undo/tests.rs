@@ -187,6 +187,22 @@ async fn a_limited_key_finds_only_its_own_deleted_nodes() {
 }
 
 #[tokio::test]
+async fn a_member_removes_a_lost_device_that_a_script_has_already_deleted() {
+    let tailnet = tailnet().await;
+    let key = session(&tailnet, 2).await;
+    let body = run_script(&tailnet).await;
+    let (_, own) = call(&tailnet, &key, "GET /me/node", json!({})).await;
+    assert_eq!(names(&own["deleted"]), ["phone"]);
+    assert_eq!(status(&tailnet, &key, "DELETE /me/node/1").await, 404);
+    assert_eq!(status(&tailnet, &key, "DELETE /me/node/2").await, 200);
+
+    let (_, own) = call(&tailnet, &key, "GET /me/node", json!({})).await;
+    assert_eq!(own["deleted"], Value::Null);
+    tailnet.ok("POST", "/undo", body).await;
+    assert_eq!(listed(&tailnet, "/node").await, ["builder", "laptop"]);
+}
+
+#[tokio::test]
 async fn a_members_removal_and_a_suspension_are_permanent() {
     let tailnet = tailnet().await;
     let key = session(&tailnet, 2).await;
@@ -251,8 +267,8 @@ async fn an_undo_does_not_let_in_a_node_that_the_actor_added_and_lists_what_stay
     let key = local_key(&tailnet, json!(["all"])).await;
     let undo = json!({"actor": key, "since": tailnet.control.now()});
     assert_eq!(call(&tailnet, &key, "PUT /policy", json!({"policy": "{}"})).await.0, 200);
-    for name in ["sleeper", "spy"] {
-        let id = format!("hskey-authreq-{name:0<24}");
+    for (number, name) in [(1, "sleeper"), (2, "spy")] {
+        let id = format!("hskey-authreq-{number:024}");
         tailnet.ok("POST", "/debug/node", json!({"user": "ann", "key": id, "name": name})).await;
         let login = json!({"user": "ann", "authId": id});
         assert_eq!(call(&tailnet, &key, "POST /auth/register", login).await.0, 200);
@@ -288,7 +304,7 @@ async fn an_automatic_route_points_to_its_policy_and_is_not_listed_as_returning(
     let policy_version = tailnet.cluster.state().current_policy_version();
     let approval = ApproveRoutes {
         node_id: 2,
-        routes: op::owned(&["10.0.0.0/24"]),
+        routes: vec!["10.0.0.0/24".to_owned()],
         policy_version,
         user_id: Some(2),
         revertible: true,

@@ -3,11 +3,11 @@
 import { LogOut, MonitorSmartphone, Pencil, Plus, Trash2 } from 'lucide-preact';
 import { OwnQuestion } from '../access/own_question';
 import { path } from '../api';
-import { type Values, dialogItem, openDialog } from '../form';
+import { DialogButton, type Values, dialogItem, openDialog } from '../form';
 import { change, read } from '../live';
 import { OwnGuides } from '../machines/add';
 import { Menu } from '../menu';
-import type { Destination, ListOwnNodesResponse, ListReachableResponse, OwnNode } from '../openapi';
+import type { Destination, ListOwnNodesResponse, ListReachableResponse, OwnDeletedNode, OwnNode } from '../openapi';
 import { parameter, setParameters } from '../route';
 import { Table } from '../table';
 import { grouped, hasPassed } from '../text';
@@ -24,6 +24,11 @@ const NODE_COLUMNS = {
       <Time at={node.lastSeen} />
     ),
   'Key expiry': (node: OwnNode) => (node.expiry ? <Time at={node.expiry} /> : 'Never'),
+};
+
+const DELETED_COLUMNS = {
+  Node: (node: OwnDeletedNode) => <strong>{node.name}</strong>,
+  Deleted: (node: OwnDeletedNode) => <Time at={node.deletedAt} />,
 };
 
 const DESTINATION_COLUMNS = {
@@ -68,6 +73,7 @@ export function OwnNodes() {
   return (
     <Page title="My nodes" summary="The computers and phones on which you have logged in." actions={add}>
       <Loaded from={own} show={show} />
+      {own.data?.deleted && <DeletedNodes nodes={own.data.deleted} />}
       <Reachable />
       {own.data && own.data.nodes.length > 0 && <OwnQuestion nodes={own.data.nodes} />}
     </Page>
@@ -85,22 +91,39 @@ function actions({ id, name }: OwnNode) {
     content: <p>Its connections end now. It keeps its name and address, and connects again after a login.</p>,
     action: () => change(path`POST /v1/me/node/${id}/expire`),
   });
-  const remove = () => ({
-    title: `Remove ${name}`,
-    content: (
-      <p>
-        Its connections end now. If it was lost or stolen, also end its session at your identity provider, with which it
-        could log in again.
-      </p>
-    ),
-    action: () => change(path`DELETE /v1/me/node/${id}`),
-  });
   const items = [
     dialogItem('Rename', rename, { icon: Pencil }),
     dialogItem('Expire key', expire, { icon: LogOut }),
-    dialogItem('Remove', remove, { icon: Trash2, isDestructive: true }),
+    dialogItem('Remove', () => remove(id, name), { icon: Trash2, isDestructive: true }),
   ];
   return <Menu label={`Actions for ${name}`} items={items} />;
+}
+
+const remove = (id: string, name: string) => ({
+  title: `Remove ${name}`,
+  content: (
+    <p>
+      All connections of this device end, and nobody can restore it. If it was lost or stolen, also end its session at
+      your identity provider, with which it could log in again.
+    </p>
+  ),
+  action: () => change(path`DELETE /v1/me/node/${id}`),
+});
+
+function DeletedNodes({ nodes }: { nodes: OwnDeletedNode[] }) {
+  const button = ({ id, name }: OwnDeletedNode) => (
+    <DialogButton kind="destructive" about={name} dialog={() => remove(id, name)}>
+      Remove
+    </DialogButton>
+  );
+  return (
+    <Section
+      title="Recently deleted"
+      summary="An administrator can restore these nodes. Remove any that you have lost."
+    >
+      <Table rows={nodes} columns={DELETED_COLUMNS} id={(node) => node.id} actions={button} empty="" />
+    </Section>
+  );
 }
 
 function Reachable() {
