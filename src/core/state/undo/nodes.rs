@@ -209,12 +209,38 @@ impl Txn<'_> {
             let keep = Some(v1::KeepOthers { except });
             return self.run_for_caller(v1::SetApprovedRoutes { node_id, routes, keep });
         }
+        if except.is_empty() {
+            return self.restore_automatic_approvals(NodeId(node_id), routes);
+        }
         // This is no decision of an administrator, so the policy can approve the routes again.
         let mut node = self.existing_node(NodeId(node_id))?;
         let added: BTreeSet<IpNet> = except.iter().filter_map(|route| route.parse().ok()).collect();
         node.approved_routes
             .retain(|route| !(added.contains(route) && node.auto_approved.contains_key(route)));
         self.put_node(node);
+        Ok(())
+    }
+
+    /// Approves routes with the caller's rights, but so that another rollback withdraws them again.
+    fn restore_automatic_approvals(
+        &mut self,
+        id: NodeId,
+        routes: Vec<String>,
+    ) -> Result<(), Refusal> {
+        let old = self.existing_node(id)?;
+        let keep = Some(v1::KeepOthers::default());
+        self.run_for_caller(v1::SetApprovedRoutes { node_id: id.0, routes, keep })?;
+        let approved_routes = self.existing_node(id)?.approved_routes;
+        let version = self.state.current_policy_version();
+        let gained = approved_routes.iter().filter(|route| !old.has_approved(route));
+        let mut auto_approved = old.auto_approved.clone();
+        auto_approved.extend(gained.map(|route| (*route, version)));
+        self.put_node(Node {
+            approved_routes,
+            auto_approved,
+            routes_as_written: Vec::new(),
+            ..old
+        });
         Ok(())
     }
 }

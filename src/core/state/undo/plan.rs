@@ -10,7 +10,7 @@ use hydrascale_proto::state::v1::{
 use hydrascale_types::{NodeId, NodeKey, Timestamp};
 
 use super::apply::conflict;
-use super::fields::Field;
+use super::fields::{Field, node_values};
 use super::text::{describe, origin, outcome};
 use super::{is_deletion, policy};
 use crate::apply::txn::Txn;
@@ -238,11 +238,20 @@ fn changes_of<'a>(state: &'a State, commands: &'a [Undo]) -> impl Iterator<Item 
 /// Returns the automatic changes that came after one of their causes, which the commands revert.
 fn follow_ups(state: &State, commands: &[Undo]) -> BTreeSet<u64> {
     let reverted = BTreeSet::from_iter(changes_of(state, commands).map(|change| change.id));
+    let policies = changes_of(state, commands).filter(|change| change.kind() == FieldKind::Policy);
+    let oldest_policy = policies.map(|change| change.id).min();
+    let mut follows_oldest_policy = false;
     let mut earlier = BTreeSet::new();
     let mut found = BTreeSet::new();
     for change in state.journal() {
+        if change.kind() == FieldKind::Policy {
+            follows_oldest_policy = Some(change.id) == oldest_policy;
+        }
         if reverted.contains(&change.id) {
             earlier.insert(Field::of(change));
+        } else if is_withdrawal_by_rollback(change) {
+            // A later rollback may have withdrawn what a reverted policy had approved.
+            found.extend(follows_oldest_policy.then_some(change.id));
         } else if change.is_automatic
             && causes(state, change).iter().any(|cause| earlier.contains(cause))
         {
@@ -250,6 +259,12 @@ fn follow_ups(state: &State, commands: &[Undo]) -> BTreeSet<u64> {
         }
     }
     found
+}
+
+fn is_withdrawal_by_rollback(change: &JournalRow) -> bool {
+    change.is_automatic
+        && change.kind() == FieldKind::NodeRoutes
+        && node_values(change)[1].approved_routes.is_empty()
 }
 
 /// Returns the fields that can cause an automatic change. The policy is not listed, because

@@ -119,9 +119,12 @@ impl Txn<'_> {
         let new = self.read_fields(&self.state, object).0;
         let is_whole =
             matches!(object, Object::Node(_) | Object::User(_)) && old.is_empty() != new.is_empty();
+        // A rollback changes the approvals of routes even if the text stays the same.
+        let is_rollback = matches!(object, Object::Policy)
+            && self.state.policy().is_some_and(|policy| policy.restores.is_some());
         BTreeSet::from_iter(old.keys().chain(new.keys()))
             .into_iter()
-            .filter(|field| old.get(*field) != new.get(*field))
+            .filter(|field| is_rollback || old.get(*field) != new.get(*field))
             .filter(|field| !is_whole || matches!(field.kind, FieldKind::Node | FieldKind::User))
             .map(|field| JournalRow {
                 kind: field.kind.into(),

@@ -1,4 +1,4 @@
-//! Undo of settings that have made a job of the leader change nodes.
+//! Undo of changes that have made a job of the leader change nodes.
 
 use super::*;
 
@@ -39,4 +39,47 @@ fn undoing_the_reuse_of_names_gives_both_nodes_their_names_back() {
     assert_eq!(node(&net, 4).given_name, "pod");
     undo(&mut net, ADMIN, &changes);
     assert_eq!([3, 4].map(|id| node(&net, id).given_name), ["pod", "pod-1"]);
+}
+
+#[test]
+fn undoing_a_rollback_approves_the_routes_that_it_has_withdrawn() {
+    // The second rollback keeps the text.
+    for text in ["{ }", "{  }"] {
+        let mut net = tailnet();
+        let [_, rollback] = approve_and_roll_back(&mut net, text);
+        undo(&mut net, ADMIN, &rollback);
+        let router = node(&net, 1);
+        assert_eq!(format!("{:?}", router.approved_routes), "[10.0.0.0/24]");
+        assert_eq!(router.auto_approved.len(), 1);
+    }
+}
+
+#[test]
+fn undoing_a_policy_together_with_its_rollback_approves_no_route() {
+    let mut net = tailnet();
+    let changes = approve_and_roll_back(&mut net, "{ }").concat();
+    assert!(undo(&mut net, ADMIN, &changes).conflicts.is_empty());
+    assert!(node(&net, 1).approved_routes.is_empty());
+}
+
+/// Returns the changes of a policy that approves a route of node 1, and of its rollback to `text`.
+fn approve_and_roll_back(net: &mut Tailnet, text: &str) -> [Vec<u64>; 2] {
+    net.ok(op::report_hostinfo(1, r#"{"RoutableIPs": ["10.0.0.0/24"]}"#));
+    net.ok(op::set_policy("{ }"));
+    let version = net.state.current_policy_version();
+    let routes = op::owned(&["10.0.0.0/24"]);
+    let update = |policy_version| v1::ApproveRoutes {
+        node_id: 1,
+        user_id: Some(1),
+        policy_version,
+        revertible: true,
+        ..Default::default()
+    };
+    let policy = change(net, op::set_policy("{  }"));
+    net.ok(v1::ApproveRoutes { routes: routes.clone(), ..update(version + 1) });
+    let former =
+        v1::SetPolicy { text: text.to_owned(), restores: Some(version), ..Default::default() };
+    let rollback = change(net, former.into());
+    net.ok(v1::ApproveRoutes { withdrawn: routes, ..update(version + 2) });
+    [policy, rollback]
 }
