@@ -194,9 +194,11 @@ fn check_parts(comparison: &Comparison, before: &Snapshot, after: &Snapshot) -> 
 
 /// Returns the name and the JSON text of each part of a netmap.
 fn parts(client: &Client) -> BTreeSet<(String, String)> {
+    // A grant whose sources match no node is sent without sources, and has no effect.
+    let rules = client.filters.values().flatten().filter(|rule| !rule.src_ips.is_empty());
     let whole = json!({
         "peers": Vec::from_iter(client.peers.keys()),
-        "packet filter": Vec::from_iter(client.filters.values().flatten().map(with_merged_sources)),
+        "packet filter": Vec::from_iter(rules.map(with_merged_sources)),
         "SSH policy": client.ssh,
     });
     let groups: [(&str, Value); 4] = [

@@ -61,10 +61,11 @@ impl World {
 }
 
 /// An undo gives nothing back to a suspended user, assigns no tag that has left the policy, and
-/// renames no node to a reserved name.
+/// neither renames a node nor creates a service with a reserved name.
 fn is_expected(obstacle: &Obstacle) -> bool {
     let reason = obstacle.refusal.reason.as_str();
-    ["user_suspended", "undo_user_suspended", "tag_retired"].contains(&reason)
+    ["user_suspended", "undo_user_suspended", "tag_retired", "service_name_reserved"]
+        .contains(&reason)
         || (reason.starts_with("label_reserved") && obstacle.subject.starts_with("name of"))
 }
 

@@ -60,7 +60,7 @@ impl<'a> InboundReader<'a> {
                 all.subnets = all.subnets.union(&sources.subnets);
                 meter.add(all.nodes.words().len() + all.subnets.ranges().len() * ENTRY_STEPS);
             }
-            // A rule whose list turns out to be empty is not sent.
+            // A rule without sources has no effect, whether or not it is sent.
             if !list.is_empty() {
                 filter.push((list, rule));
             }
