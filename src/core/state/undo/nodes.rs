@@ -206,8 +206,15 @@ impl Txn<'_> {
         let node_id = change.object_id;
         let [routes, except] = node_values(change).map(|row| row.approved_routes);
         if !change.is_automatic {
+            let routes_set_under = self.existing_node(NodeId(node_id))?.routes_set_under;
             let keep = Some(v1::KeepOthers { except });
-            return self.run_for_caller(v1::SetApprovedRoutes { node_id, routes, keep });
+            self.run_for_caller(v1::SetApprovedRoutes { node_id, routes, keep })?;
+            // A rollback needs this version to withdraw what was approved against that choice.
+            if self.state.is_rolled_back_to(routes_set_under) {
+                let node = self.existing_node(NodeId(node_id))?;
+                self.put_node(Node { routes_set_under, ..node });
+            }
+            return Ok(());
         }
         if except.is_empty() {
             return self.restore_automatic_approvals(NodeId(node_id), routes);
