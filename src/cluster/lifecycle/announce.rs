@@ -101,6 +101,10 @@ async fn keep_announced(
     let mut changes = cluster.subscribe();
     let mut versions = wanted.subscribe();
     let mut before_reload = None;
+    // A new tailnet must start with all settings of the level at which its cluster forms.
+    while cluster.state().settings().is_none() && cluster.status().feature_level.is_none() {
+        sleep(RETRY_AFTER).await;
+    }
     loop {
         let mut announcement = Announcement::clone(&versions.borrow());
         announcement.pin(cert_name.borrow_and_update().clone());
