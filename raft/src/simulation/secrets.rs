@@ -1,5 +1,5 @@
-//! Keys and certificates of simulated replicas. Their bytes differ from run to run; no
-//! decision of a simulation depends on them.
+//! Keys and certificates of simulated replicas. Their bytes differ from run to run; only
+//! their size can affect a simulation.
 
 use std::fs;
 use std::path::{Path, PathBuf};
