@@ -44,9 +44,12 @@ pub(crate) fn group() -> Group {
             LIMIT, NEEDS;
             "clients outlast a killed leader, and a new one joins" => killed_leader,
         })
-        .ci(scenarios! {
+        .release(scenarios! {
             LIMIT, NEEDS;
             "killing replicas one after another under traffic interrupts no client" => kills,
+        })
+        .ci(scenarios! {
+            LIMIT, NEEDS;
             #[alone = "asserts a new netmap within 5 s, and a gap under 3 s"]
             "clients of a killed replica move within seconds, and direct paths do not stall" => quick_moves,
         })

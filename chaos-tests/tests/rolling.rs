@@ -45,6 +45,8 @@ pub(crate) fn group() -> Group {
     Group::new("rolling").ci(scenarios! {
         LIMIT, NEEDS;
         "a rolling drain and a rolling upgrade interrupt no client" => all_steps,
+    }).release(scenarios! {
+        LIMIT, NEEDS;
         #[alone = "asserts a gap under 1 s"]
         "a drain and an upgrade of a home relay delay traffic for less than a second" => two_steps,
     })
