@@ -123,17 +123,28 @@ impl View<'_> {
             (
                 "wider_rule",
                 self.widenings().iter().any(rules::is_risky),
-                "a rule becomes very broad, or loses a condition",
+                "a rule becomes very broad, gives full control or loses a condition",
             ),
         ];
         let loss = (
             "wide_loss",
-            is_wide(Direction::Lost),
+            is_wide(Direction::Lost) || self.breaks_reference(),
             "connections that rely on the lost access will fail",
         );
         let gain = gains.into_iter().find(|(_, applies, _)| *applies);
         let both = gain.into_iter().chain([loss]);
         both.map(|(code, applies, text)| (code, applies.then(|| text.to_owned()))).collect()
+    }
+
+    /// Returns true if access is lost while a user gets another name or a node another address.
+    fn breaks_reference(&self) -> bool {
+        let [before, after] = self.reader.states;
+        let renames_user =
+            || after.users().any(|new| before.user(new.id).is_some_and(|old| old.name != new.name));
+        let moves_node =
+            || after.nodes().any(|new| before.node(new.id).is_some_and(|old| old.ipv4 != new.ipv4));
+        self.rows.iter().any(|row| row.direction == Direction::Lost)
+            && (renames_user() || moves_node())
     }
 
     fn disconnected(&self) -> impl Iterator<Item = NodeId> {

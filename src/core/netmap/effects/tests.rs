@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use hydrascale_proto::state::v1::caller::Credential;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{DnsOverrides, Nameserver, Nameservers, OverrideDns};
+use hydrascale_proto::state::v1::{
+    DnsOverrides, Nameserver, Nameservers, OverrideDns, RenameUser, SetNodeIpv4,
+};
 use hydrascale_state::UserRole;
 use hydrascale_state::testing::{Tailnet, done_id, op};
 use serde_json::{Value, json};
@@ -83,6 +85,24 @@ fn a_tagged_laptop_loses_its_owner() {
     assert_has(&effects, "laptop (alice) loses its owner and belongs to tag:prod");
     assert_has(&effects, "tag:prod (laptop) -> tag:db (db): 0-21, 23-65535, udp:22");
     assert!(risks(&effects).contains(&"owner_lost"));
+}
+
+#[test]
+fn a_new_name_or_address_is_risky_if_the_policy_uses_the_old_one() {
+    let rename = |user_id| Op::from(RenameUser { user_id, name: "carol".to_owned() });
+    let address = u32::from_be_bytes([100, 64, 9, 9]);
+    let set_ip = |node: NodeId| Op::from(SetNodeIpv4 { node_id: node.0, address });
+    for (command, expected) in
+        [(rename(1), true), (rename(2), false), (set_ip(DB), true), (set_ip(DESK), false)]
+    {
+        let mut net = tailnet();
+        let db = net.state.node(DB).unwrap().ipv4.unwrap().to_string();
+        edit(&mut net, "/grants/0/dst", json!([db]));
+        let effects = effects_of(net, |net| {
+            net.ok(command);
+        });
+        assert_eq!(risks(&effects).contains(&"wide_loss"), expected, "{effects:#?}");
+    }
 }
 
 #[test]
