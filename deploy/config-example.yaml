@@ -214,6 +214,9 @@ webhooks:
   # [10.0.0.7/32]. Without an entry, events go only to public addresses, with HTTPS.
   # The same holds for the issuers of federated identities.
   allowed_networks: []
+  # Names that HTTPS_PROXY resolves, such as [hooks.slack.com]. Every tailnet can reach
+  # their port 443. For other names, the replica checks the address and gives it to the proxy.
+  proxy_resolved_hosts: []
 
 # Retention of the audit log, and a syslog server to which this replica sends all records.
 audit:

@@ -7,7 +7,6 @@ mod address;
 mod download;
 mod review;
 mod stream;
-mod tls;
 
 use std::error::Error;
 use std::io;
@@ -19,21 +18,20 @@ use hydrascale_api_types::dry_run::{DryRun, IF_EFFECTS};
 use hydrascale_api_types::health::HEALTH;
 use hydrascale_api_types::{Call, File, Method, NoBody};
 use hydrascale_config::{ApiSecret, ClientConfig};
+use hydrascale_net::http_client::{self, Connector, Stream, TlsError};
 use hydrascale_net::tailnet_path::tailnet_url;
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, IF_MATCH};
 use hyper::{Request, StatusCode};
-use hyper_util::rt::TokioIo;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use self::address::Address;
 
-use self::stream::{ConnectError, Stream};
+use self::stream::ConnectError;
 use crate::value::Value;
 
 pub use self::address::AddressError;
 pub(crate) use self::review::{Question, Review, WriteMode};
-pub use self::tls::TlsError;
 
 /// Maximum size of a response; a list of 100,000 nodes is smaller.
 const RESPONSE_BYTES_MAX: usize = 512 << 20;
@@ -203,7 +201,7 @@ pub struct ApiClient {
     /// Start of every path: `/t/NAME` for a tailnet, or empty.
     prefix: String,
     timeout: Duration,
-    tls: tls::Connector,
+    connector: Connector,
     pub(crate) review: Review,
 }
 
@@ -220,13 +218,12 @@ impl ApiClient {
         if !local && config.api_key.is_none() {
             return Err(ClientError::NoKey);
         }
-        let tls = tls::Connector::new(config.insecure);
         Ok(Self {
             addresses,
             api_key: config.api_key,
             prefix: config.tailnet.map(|name| tailnet_url("", &name)).unwrap_or_default(),
             timeout: config.timeout,
-            tls,
+            connector: Connector::default().insecure(config.insecure),
             review: Review::default(),
         })
     }
@@ -331,7 +328,7 @@ impl ApiClient {
 
     async fn connect(&self, address: &Address) -> Result<Stream, ConnectError> {
         let is_only = self.addresses.len() == 1;
-        stream::connect(address, is_only, self.timeout, &self.tls).await
+        stream::connect(address, is_only, self.timeout, &self.connector).await
     }
 
     async fn attempt(&self, address: &Address, request: &ApiRequest<'_>) -> Attempt {
@@ -392,20 +389,10 @@ async fn exchange(
     stream: Stream,
     request: Request<Full<Bytes>>,
 ) -> Result<(StatusCode, Bytes), Box<dyn Error + Send + Sync>> {
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-    let answer = async {
-        let response = sender.send_request(request).await?;
-        let status = response.status();
-        let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await?;
-        Ok((status, body.to_bytes()))
-    };
-    tokio::pin!(answer);
-    tokio::select! {
-        answer = &mut answer => answer,
-        // The connection may end first, and may have read the response before that.
-        _ = connection => answer.await,
-    }
+    let response = http_client::send(stream, request).await?;
+    let status = response.status();
+    let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await?;
+    Ok((status, body.to_bytes()))
 }
 
 fn decode<R: DeserializeOwned>(address: &Address, body: &[u8]) -> Result<R, ClientError> {
@@ -474,7 +461,7 @@ mod tests {
                 api_key: None,
                 prefix: String::new(),
                 timeout: Duration::from_secs(5),
-                tls: tls::Connector::new(false),
+                connector: Connector::default(),
                 review: Review::default(),
             };
             let start = tokio::time::Instant::now();
@@ -496,7 +483,7 @@ mod tests {
             api_key: None,
             prefix: String::new(),
             timeout: Duration::from_secs(60),
-            tls: tls::Connector::new(false),
+            connector: Connector::default(),
             review: Review::default(),
         };
         let router = axum::Router::new().fallback(async || "{}");

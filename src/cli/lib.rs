@@ -23,7 +23,7 @@ mod time;
 mod value;
 
 pub use self::args::{GlobalArgs, Spelling, Switch};
-pub use self::client::{AddressError, ApiClient, ClientError, TlsError};
+pub use self::client::{AddressError, ApiClient, ClientError};
 pub use self::context::Context;
 pub use self::format::Format;
 pub use self::names::Names;

@@ -33,6 +33,8 @@ pub struct ServiceConfig {
     pub policy_mode: PolicyMode,
     /// Private networks that its webhooks may reach.
     pub webhook_networks: Vec<IpNet>,
+    /// Names that the proxy may resolve for its webhooks.
+    pub proxy_resolved_hosts: Vec<String>,
 }
 
 impl Config {
@@ -48,6 +50,7 @@ impl Config {
                 probes: self.probes,
                 policy_mode: self.policy.mode,
                 webhook_networks: self.webhooks.allowed_networks.clone(),
+                proxy_resolved_hosts: self.webhooks.proxy_resolved_hosts.clone(),
             },
         }
     }
@@ -85,6 +88,7 @@ impl Config {
             policy_mode: PolicyMode::Database,
             // `webhooks.allowed_networks` are the operator's networks.
             webhook_networks: Vec::new(),
+            proxy_resolved_hosts: self.webhooks.proxy_resolved_hosts.clone(),
         }
     }
 }

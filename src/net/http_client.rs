@@ -1,31 +1,48 @@
-//! Clients for outgoing HTTP requests.
+//! Outgoing HTTP requests, with the proxy and the certificate authorities of the environment.
+//!
+//! Use [`builder`] for a URL that the operator has configured. Use [`Connector`] and [`send`] if the
+//! caller must control the connection, for example to check its address.
 
-use std::{future, panic};
+mod connector;
+mod proxies;
+#[cfg(test)]
+mod tests;
+mod tls;
 
-use reqwest::redirect::Policy;
+use std::future;
+
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::body::Incoming;
+use hyper::client::conn::http1;
+use hyper::header::{ACCEPT, AUTHORIZATION, HOST, HeaderValue, USER_AGENT};
+use hyper::http::request::Builder;
+use hyper::{Method, Request, Response, Uri};
+use hyper_util::client::proxy::matcher::Matcher;
+use hyper_util::rt::TokioIo;
 use reqwest::{Client, ClientBuilder, Url};
-use tokio::task::{JoinError, spawn_blocking};
+use tokio::task::spawn_blocking;
 
+pub use self::connector::{ConnectError, Connector, Stream, Transport};
+pub use self::proxies::Proxies;
+pub use self::tls::{TlsError, tls_config};
 use crate::resolver::Resolver;
+use crate::tasks::joined;
+
+const AGENT: &str = "hydrascale";
 
 /// Returns the settings of every client. A redirect does not reveal the URL, which may be a secret.
 pub fn builder() -> ClientBuilder {
-    Client::builder().user_agent("hydrascale").referer(false).dns_resolver(Resolver::default())
+    Client::builder()
+        .user_agent(AGENT)
+        .referer(false)
+        .dns_resolver(Resolver::default())
+        .proxy(Proxies::from_env().into())
 }
 
-/// Returns settings for a configured URL: a redirect cannot leave TLS, and the proxy of the
-/// environment is not used for this host itself.
+/// Returns settings for a configured URL: a redirect cannot leave TLS.
 pub fn for_url(url: &Url) -> ClientBuilder {
-    let builder = builder().https_only(url.scheme() == "https");
-    match url.host_str() {
-        Some("localhost" | "127.0.0.1" | "[::1]") => builder.no_proxy(),
-        Some(_) | None => builder,
-    }
-}
-
-/// Returns settings that reach only the host of a request: without a proxy and without redirects.
-pub fn direct() -> ClientBuilder {
-    builder().no_proxy().redirect(Policy::none())
+    builder().https_only(url.scheme() == "https")
 }
 
 /// Builds a client on a blocking thread, because it reads the system's certificate authorities.
@@ -33,11 +50,49 @@ pub fn direct() -> ClientBuilder {
 /// # Errors
 /// The certificate authorities cannot be loaded.
 pub async fn build(builder: ClientBuilder) -> reqwest::Result<Client> {
-    let built = spawn_blocking(|| builder.build()).await;
-    match built.map_err(JoinError::try_into_panic) {
-        Ok(client) => client,
-        Err(Ok(payload)) => panic::resume_unwind(payload),
+    run_blocking(|| builder.build()).await
+}
+
+/// Starts a request for [`send`]. A user and password in `url` become Basic authentication.
+pub fn request(method: Method, url: &Url) -> Builder {
+    let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
+    let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
+    let request = Request::builder()
+        .method(method)
+        .uri(format!("{}{query}", url.path()))
+        .header(HOST, format!("{}{port}", url.host_str().unwrap_or_default()))
+        .header(USER_AGENT, AGENT)
+        .header(ACCEPT, "*/*");
+    match basic_auth(url) {
+        Some(credentials) => request.header(AUTHORIZATION, credentials),
+        None => request,
+    }
+}
+
+/// Sends one request on `stream`, and follows no redirect.
+///
+/// # Errors
+/// The connection fails, or the response is not HTTP.
+pub async fn send(
+    stream: Stream,
+    request: Request<Full<Bytes>>,
+) -> hyper::Result<Response<Incoming>> {
+    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+    // The task ends with the body, or when the caller drops the request or the response.
+    drop(tokio::spawn(connection.with_upgrades()));
+    sender.send_request(request).await
+}
+
+/// Returns the header value for the user and password in `url`, decoded as `reqwest` does it.
+fn basic_auth(url: &Url) -> Option<HeaderValue> {
+    let matcher = Matcher::builder().all(url.as_str()).build();
+    matcher.intercept(&url.as_str().parse::<Uri>().ok()?)?.basic_auth().cloned()
+}
+
+async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    match joined(spawn_blocking(work).await) {
+        Some(result) => result,
         // The runtime is shutting down, and drops this task too.
-        Err(Err(_)) => future::pending().await,
+        None => future::pending().await,
     }
 }

@@ -96,6 +96,9 @@ impl TailnetServices {
         let webhooks = WebhookOptions {
             destinations: Destinations::new(
                 reloader.select(|config| config.webhook_networks.clone()),
+            )
+            .with_proxy_resolved_hosts(
+                reloader.select(|config| config.proxy_resolved_hosts.clone()),
             ),
             noise_key: Arc::clone(&options.noise_key),
         };

@@ -22,7 +22,10 @@ static NOT_PUBLIC: LazyLock<Vec<IpNet>> = LazyLock::new(|| {
 
 /// Public addresses with HTTPS, and the configured networks with HTTP or HTTPS.
 #[derive(Clone, Debug)]
-pub struct Destinations(Reloadable<Vec<IpNet>>);
+pub struct Destinations {
+    allowed_networks: Reloadable<Vec<IpNet>>,
+    proxy_resolved_hosts: Reloadable<Vec<String>>,
+}
 
 /// Reason why a URL cannot be used. No text contains the URL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -37,8 +40,14 @@ pub enum DestinationError {
 
 impl Destinations {
     /// Allows these networks in addition to the public addresses.
-    pub const fn new(allowed_networks: Reloadable<Vec<IpNet>>) -> Self {
-        Self(allowed_networks)
+    pub fn new(allowed_networks: Reloadable<Vec<IpNet>>) -> Self {
+        Self { allowed_networks, proxy_resolved_hosts: Vec::new().into() }
+    }
+
+    /// Lets a proxy resolve these lowercase names, whose addresses are then not checked.
+    #[must_use]
+    pub fn with_proxy_resolved_hosts(self, proxy_resolved_hosts: Reloadable<Vec<String>>) -> Self {
+        Self { proxy_resolved_hosts, ..self }
     }
 
     /// Parses a URL and checks it as far as is possible without resolving a name.
@@ -54,15 +63,23 @@ impl Destinations {
         let host = url.host_str().unwrap_or_default();
         let is_allowed = match host.trim_matches(['[', ']']).parse() {
             Ok(address) => self.allows(address, has_tls),
-            Err(_) => has_tls || !self.0.get().is_empty(),
+            Err(_) => has_tls || !self.allowed_networks.get().is_empty(),
         };
         is_allowed.then_some(url).ok_or(DestinationError::NotAllowed)
+    }
+
+    /// Returns true for HTTPS on port 443 of a listed host.
+    pub(super) fn proxy_may_resolve(&self, url: &Url) -> bool {
+        let hosts = self.proxy_resolved_hosts.get();
+        url.scheme() == "https"
+            && url.port().is_none()
+            && hosts.iter().any(|host| url.domain() == Some(host.as_str()))
     }
 
     pub(super) fn allows(&self, address: IpAddr, has_tls: bool) -> bool {
         let address = canonical_address(address);
         let is_in = |networks: &[IpNet]| networks.iter().any(|network| network.contains(&address));
-        is_in(&self.0.get()) || (has_tls && !is_in(&NOT_PUBLIC))
+        is_in(&self.allowed_networks.get()) || (has_tls && !is_in(&NOT_PUBLIC))
     }
 }
 

@@ -1,16 +1,17 @@
 //! HTTP requests to endpoints, and to the issuers of federated identities.
 
 use std::error::Error;
+use std::io;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use http_body_util::{BodyExt, Full};
 use hydrascale_identity::federation;
-use hydrascale_net::{http_client, resolver};
+use hydrascale_net::http_client::{self, ConnectError, Connector, Stream};
 use hydrascale_runtime::chain;
-use reqwest::dns::{Addrs, Name, Resolve, Resolving};
-use reqwest::header::CONTENT_TYPE;
-use reqwest::{Client, Method, RequestBuilder, StatusCode};
-use tokio::sync::OnceCell;
+use hyper::header::CONTENT_TYPE;
+use hyper::{Method, StatusCode};
+use reqwest::Url;
 use zeroize::Zeroizing;
 
 use super::destination::{DestinationError, Destinations};
@@ -31,32 +32,38 @@ pub(super) trait Transport: Send + Sync {
 /// Transport that connects only to allowed addresses.
 pub(super) struct Http {
     destinations: Destinations,
-    /// Clients without and with TLS, created at their first use.
-    clients: [OnceCell<Client>; 2],
+    connector: Connector,
 }
 
 impl Http {
     pub(super) fn new(destinations: Destinations) -> Self {
-        Self { destinations, clients: Default::default() }
+        Self { destinations, connector: Connector::default() }
     }
 
     async fn send(&self, post: Post) -> Result<StatusCode, TransportError> {
-        let request = self
-            .request(Method::POST, &post.url)
-            .await?
+        let url = self.destinations.parse(&post.url)?;
+        let request = http_client::request(Method::POST, &url)
             .header(CONTENT_TYPE, "application/json")
             .header("Tailscale-Webhook-Signature", post.signature)
-            .body(post.body);
-        Ok(request.send().await?.status())
+            .body(Full::from(post.body))
+            .map_err(|_| DestinationError::Malformed)?;
+        let stream = self.connect(&url).await?;
+        Ok(http_client::send(stream, request).await?.status())
     }
 
     async fn download(&self, url: &str, bytes_max: usize) -> Result<Vec<u8>, TransportError> {
-        let mut response = self.request(Method::GET, url).await?.send().await?;
+        let url = self.destinations.parse(url)?;
+        let request = http_client::request(Method::GET, &url)
+            .body(Full::default())
+            .map_err(|_| DestinationError::Malformed)?;
+        let stream = self.connect(&url).await?;
+        let mut response = http_client::send(stream, request).await?;
         if response.status() != StatusCode::OK {
             return Err(TransportError::Status(response.status()));
         }
         let mut body = Vec::new();
-        while let Some(chunk) = response.chunk().await? {
+        while let Some(frame) = response.body_mut().frame().await {
+            let chunk = frame?.into_data().unwrap_or_default();
             if body.len() + chunk.len() > bytes_max {
                 return Err(TransportError::TooLarge(bytes_max));
             }
@@ -65,23 +72,22 @@ impl Http {
         Ok(body)
     }
 
-    async fn request(&self, method: Method, url: &str) -> Result<RequestBuilder, TransportError> {
-        let url = self.destinations.parse(url)?;
-        let has_tls = url.scheme() == "https";
-        let client =
-            self.clients[usize::from(has_tls)].get_or_try_init(|| self.client(has_tls)).await?;
-        Ok(client.request(method, url))
-    }
-
-    async fn client(&self, has_tls: bool) -> Result<Client, TransportError> {
-        let system = resolver::Resolver::default();
-        // A proxy or a redirect could reach an address that was not checked.
-        let builder = http_client::direct().dns_resolver(Resolver {
-            system,
-            destinations: self.destinations.clone(),
-            has_tls,
-        });
-        Ok(http_client::build(builder).await?)
+    /// Resolves the name once and connects to a checked address, also through a proxy.
+    async fn connect(&self, url: &Url) -> Result<Stream, TransportError> {
+        let uses_proxy = self.connector.uses_proxy(url);
+        if uses_proxy && self.destinations.proxy_may_resolve(url) {
+            return Ok(self.connector.connect(url).await?);
+        }
+        let mut addresses =
+            self.connector.resolve(url).await.map_err(|error| match uses_proxy {
+                true => TransportError::Unchecked(error),
+                false => TransportError::Connect(error.into()),
+            })?;
+        addresses.retain(|address| self.destinations.allows(*address, url.scheme() == "https"));
+        if addresses.is_empty() {
+            return Err(DestinationError::NotAllowed.into());
+        }
+        Ok(self.connector.connect_to(url, addresses).await?)
     }
 }
 
@@ -107,39 +113,23 @@ pub(super) enum TransportError {
     #[error(transparent)]
     Destination(#[from] DestinationError),
     #[error("{}", chain(.0))]
-    Request(reqwest::Error),
+    Request(hyper::Error),
+    #[error(transparent)]
+    Connect(#[from] ConnectError),
+    #[error(
+        "cannot check the host's address before using the proxy: give the replicas outside DNS, or \
+         add the host to webhooks.proxy_resolved_hosts ({0})"
+    )]
+    Unchecked(io::Error),
     #[error("the response has the status {0}")]
     Status(StatusCode),
     #[error("the response has more than {0} bytes")]
     TooLarge(usize),
 }
 
-impl From<reqwest::Error> for TransportError {
-    fn from(error: reqwest::Error) -> Self {
-        Self::Request(error.without_url())
-    }
-}
-
-/// Resolver that returns only allowed addresses, so that a connection uses the checked ones.
-#[derive(Clone)]
-struct Resolver {
-    system: resolver::Resolver,
-    destinations: Destinations,
-    has_tls: bool,
-}
-
-impl Resolve for Resolver {
-    fn resolve(&self, name: Name) -> Resolving {
-        let Self { system, destinations, has_tls } = self.clone();
-        Box::pin(async move {
-            let mut found = system.lookup(name).await?;
-            found.retain(|address| destinations.allows(address.ip(), has_tls));
-            if found.is_empty() {
-                return Err(DestinationError::NotAllowed.into());
-            }
-            let found: Addrs = Box::new(found.into_iter());
-            Ok(found)
-        })
+impl From<hyper::Error> for TransportError {
+    fn from(error: hyper::Error) -> Self {
+        Self::Request(error)
     }
 }
 
@@ -147,9 +137,34 @@ impl Resolve for Resolver {
 mod tests {
     use axum::Router;
     use axum::response::Redirect;
+    use hydrascale_net::http_client::Proxies;
     use tokio::net::TcpListener;
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_proxy_gets_only_checked_addresses_and_listed_names() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let proxy = listener.local_addr().unwrap().to_string();
+        let router = Router::new().fallback(async || StatusCode::FORBIDDEN);
+        tokio::spawn(axum::serve(listener, router).into_future());
+        let proxies = Proxies::read(|name| (name == "HTTPS_PROXY").then(|| proxy.clone()));
+        let destinations = Destinations::new(Vec::new().into())
+            .with_proxy_resolved_hosts(vec!["listed.invalid".to_owned()].into());
+        let http = Http { destinations, connector: Connector::new(proxies) };
+        // A label of this length fails without a DNS query.
+        let unresolvable = format!("https://{}.listed.invalid", "a".repeat(64));
+        for (url, expected) in [
+            ("https://203.0.113.7", "CONNECT 203.0.113.7:443"),
+            ("https://Listed.invalid", "CONNECT listed.invalid:443"),
+            ("https://10.0.0.1", "allowed_networks"),
+            ("https://localhost", "allowed_networks"),
+            (unresolvable.as_str(), "proxy_resolved_hosts"),
+        ] {
+            let error = http.download(url, 1).await.unwrap_err().to_string();
+            assert!(error.contains(expected), "{url}: {error}");
+        }
+    }
 
     #[tokio::test]
     async fn a_download_needs_an_allowed_address_status_200_and_a_small_body() {

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use http_body_util::{BodyExt, Limited};
 use hydrascale_api_types::{Call, File, NoBody};
+use hydrascale_net::http_client;
 use hyper::Response;
 use hyper::body::Incoming;
-use hyper_util::rt::TokioIo;
 
 use super::address::Address;
 use super::{
@@ -57,13 +57,7 @@ impl ApiClient {
         })?;
         let request =
             self.build(address, request).map_err(|error| Attempt::Answered(Err(error)))?;
-        let asking = async {
-            let io = TokioIo::new(stream);
-            let (mut sender, connection) = hyper::client::conn::http1::handshake(io).await?;
-            // The connection task ends with the body, or when the body is dropped.
-            drop(tokio::spawn(connection));
-            sender.send_request(request).await
-        };
+        let asking = http_client::send(stream, request);
         let answer: Response<Incoming> = match tokio::time::timeout(self.timeout, asking).await {
             Ok(answer) => answer.map_err(|error| Attempt::Next(error.to_string()))?,
             Err(_) => {

@@ -1,13 +1,11 @@
 //! A connection to a replica: Unix socket, TCP or TLS.
 
-use std::io;
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
+use hydrascale_net::http_client::{self, Connector, Stream, TlsError};
+use reqwest::Url;
 
 use super::address::Address;
-use super::tls::{Connector, TlsError};
 
 /// Default gRPC port, which configurations for headscale up to 0.29 have in `cli.address`.
 const GRPC_PORT: u16 = 50443;
@@ -21,20 +19,12 @@ pub(super) enum ConnectError {
     Unreachable(String),
 }
 
-/// Connection to a replica.
-pub(super) type Stream = Box<dyn Transport>;
-
-/// Unix socket, TCP or TLS stream.
-pub(super) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
-
 /// Connects to `address`. Waits for a local socket to appear only if there is no other address.
 pub(super) async fn connect(
     address: &Address,
     is_only: bool,
     timeout: Duration,
-    tls: &Connector,
+    connector: &Connector,
 ) -> Result<Stream, ConnectError> {
     match address {
         // An attempt on a Unix socket does not block, so only the retries need a limit.
@@ -42,9 +32,9 @@ pub(super) async fn connect(
             let retry_for = if is_only { timeout } else { Duration::ZERO };
             connect_socket(path, retry_for).await
         }
-        Address::Host { tls: wanted, host, port } => {
-            let tls = wanted.then_some(tls);
-            let connected = tokio::time::timeout(timeout, connect_host(host, *port, tls)).await;
+        Address::Host { .. } => {
+            let connecting = Box::pin(connect_host(address, connector));
+            let connected = tokio::time::timeout(timeout, connecting).await;
             let late = || ConnectError::Unreachable(format!("no connection within {timeout:?}"));
             connected.unwrap_or_else(|_| Err(late()))
         }
@@ -64,7 +54,7 @@ async fn connect_socket(path: &std::path::Path, timeout: Duration) -> Result<Str
     loop {
         match tokio::net::UnixStream::connect(path).await {
             Ok(stream) => return Ok(Box::new(stream)),
-            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+            Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => {
                 let advice = "run as root or as a member of the socket's group";
                 return Err(ConnectError::Unreachable(format!("{error}; {advice}")));
             }
@@ -87,29 +77,23 @@ async fn connect_socket(_: &std::path::Path, _: Duration) -> Result<Stream, Conn
     Err(ConnectError::Unreachable(advice.to_owned()))
 }
 
-async fn connect_host(
-    host: &str,
-    port: u16,
-    tls: Option<&Connector>,
-) -> Result<Stream, ConnectError> {
-    let unreachable = |error: io::Error| {
-        let hint = if port == GRPC_PORT {
-            "; a replica without a certificate does not open the gRPC port: use its client port"
-        } else {
-            ""
-        };
-        ConnectError::Unreachable(format!("{error}{hint}"))
+async fn connect_host(address: &Address, connector: &Connector) -> Result<Stream, ConnectError> {
+    let url = Url::parse(&address.to_string())
+        .map_err(|error| ConnectError::Unreachable(error.to_string()))?;
+    let error = match connector.connect(&url).await {
+        Ok(stream) => return Ok(stream),
+        Err(http_client::ConnectError::Tls(error)) => return Err(ConnectError::Tls(error)),
+        Err(error) => error,
     };
-    let tcp = TcpStream::connect((host, port)).await.map_err(unreachable)?;
-    let Some(connector) = tls else {
-        return Ok(Box::new(tcp));
+    let hint = if matches!(error, http_client::ConnectError::Handshake(_)) {
+        "; if the replica has no TLS, put http:// before the address; for a private certificate \
+         authority, set SSL_CERT_FILE"
+    } else if url.port() == Some(GRPC_PORT) {
+        "; a replica without a certificate does not open the gRPC port: use its client port"
+    } else {
+        ""
     };
-    let (connector, name) = connector.for_host(host).map_err(ConnectError::Tls)?;
-    let stream = connector.connect(name, tcp).await.map_err(|error| {
-        let advice = "if the replica has no TLS, put http:// before the address";
-        ConnectError::Unreachable(format!("TLS handshake failed: {error}; {advice}"))
-    })?;
-    Ok(Box::new(stream))
+    Err(ConnectError::Unreachable(format!("{error}{hint}")))
 }
 
 #[cfg(test)]
@@ -120,9 +104,11 @@ mod tests {
     async fn a_busy_host_does_not_hide_why_the_socket_cannot_be_opened() {
         let address = Address::Socket("/nonexistent/replica.sock".into());
         let timeout = Duration::from_secs(1);
-        let tls = Connector::new(false);
-        let (result, ()) =
-            tokio::join!(connect(&address, true, timeout, &tls), tokio::time::advance(2 * timeout));
+        let connector = Connector::default();
+        let (result, ()) = tokio::join!(
+            connect(&address, true, timeout, &connector),
+            tokio::time::advance(2 * timeout)
+        );
         let error = format!("{:?}", result.err());
         assert!(error.contains("check that a replica is running"), "{error}");
     }

@@ -1,12 +1,18 @@
 //! Export of spans to OTLP, and propagation of the trace context between replicas.
 
+use hydrascale_net::http_client::{ConnectError, Connector};
+use hyper_util::rt::TokioIo;
 use opentelemetry::propagation::{Extractor, TextMapPropagator};
 use opentelemetry::trace::{TraceContextExt, TracerProvider as _};
 use opentelemetry_otlp::tonic_types::transport::ClientTlsConfig;
-use opentelemetry_otlp::{SpanExporter, WithExportConfig, WithTonicConfig};
+use opentelemetry_otlp::{
+    OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT, SpanExporter, WithExportConfig, WithTonicConfig,
+};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
+use reqwest::Url;
+use tonic::transport::{Channel, Endpoint, Uri};
 use tracing::{Metadata, Span, Subscriber};
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 use tracing_subscriber::Layer;
@@ -95,9 +101,34 @@ fn exporter(config: &OtlpConfig) -> Result<SpanExporter, ExporterError> {
     if !config.endpoint.starts_with("http://") {
         builder = builder.with_tls_config(ClientTlsConfig::new().with_native_roots());
     }
-    builder
-        .build()
-        .map_err(|error| ExporterError(error.to_string().replace(&config.endpoint, "(hidden)")))
+    let failure = |text: String| ExporterError(text.replace(&config.endpoint, "(hidden)"));
+    let connector = Connector::default();
+    if let Ok(url) = Url::parse(&config.endpoint)
+        && connector.uses_proxy(&url)
+    {
+        let channel =
+            proxied_channel(connector, url).map_err(|error| failure(error.to_string()))?;
+        builder = builder.with_channel(channel);
+    }
+    builder.build().map_err(|error| failure(error.to_string()))
+}
+
+/// Returns a channel through the proxy, which the exporter's own channel would ignore.
+fn proxied_channel(connector: Connector, url: Url) -> Result<Channel, tonic::transport::Error> {
+    let mut endpoint = Endpoint::from_shared(url.to_string())?
+        .connect_timeout(OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT)
+        .timeout(OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT);
+    if url.scheme() == "https" {
+        endpoint = endpoint.tls_config(ClientTlsConfig::new().with_native_roots())?;
+    }
+    Ok(endpoint.connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
+        let connector = connector.clone();
+        let url = url.clone();
+        async move {
+            let stream = connector.connect_without_tls(&url).await?;
+            Ok::<_, ConnectError>(TokioIo::new(stream))
+        }
+    })))
 }
 
 /// Creates the provider that exports spans of the replica with this name.

@@ -11,6 +11,7 @@ use hydrascale_net::tailnet_path::{split_tailnet_url, tailnet_url};
 use hydrascale_state::CLI_LOGIN_LIFETIME;
 use reqwest::StatusCode;
 use reqwest::header::CONTENT_TYPE;
+use reqwest::redirect::Policy;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
@@ -55,10 +56,11 @@ impl Server {
         let scheme = if url.contains("://") { "" } else { "https://" };
         let url = ServerUrl::parse(&format!("{scheme}{url}"))
             .map_err(|problem| anyhow!("invalid server {url:?}: {problem}"))?;
-        let http = http_client::direct()
+        let http = http_client::builder()
+            .redirect(Policy::none())
             .pool_max_idle_per_host(0)
             .timeout(config.timeout)
-            .tls_danger_accept_invalid_certs(config.insecure)
+            .tls_backend_preconfigured(http_client::tls_config(config.insecure)?)
             .build()?;
         let name = config.tailnet.as_deref().or(name);
         let tailnet_url =

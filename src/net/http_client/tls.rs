@@ -1,13 +1,11 @@
-//! TLS connections to replicas, verified with the host's certificate authorities, or not verified
-//! with `cli.insecure`.
+//! TLS settings of outgoing connections.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
-use hydrascale_net::unverified_tls::AcceptAll;
 use rustls::crypto::aws_lc_rs;
 use rustls::{ClientConfig, RootCertStore};
-use rustls_pki_types::ServerName;
-use tokio_rustls::TlsConnector;
+
+use crate::unverified_tls::AcceptAll;
 
 /// Error in the setup of a TLS connection.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -17,7 +15,7 @@ pub enum TlsError {
     ServerName(String),
     /// No certificate of a server can be verified.
     #[error(
-        "this host has no certificate authorities: install ca-certificates, or set cli.insecure"
+        "this host has no certificate authorities: install ca-certificates, or set SSL_CERT_FILE"
     )]
     NoAuthorities,
     /// The TLS library refused the settings.
@@ -25,30 +23,12 @@ pub enum TlsError {
     Settings(#[from] rustls::Error),
 }
 
-/// Creates TLS connections; loads the certificate authorities for the first one.
-#[derive(Clone)]
-pub(super) struct Connector {
-    insecure: bool,
-    config: OnceLock<Result<Arc<ClientConfig>, TlsError>>,
-}
-
-impl Connector {
-    pub(super) const fn new(insecure: bool) -> Self {
-        Self { insecure, config: OnceLock::new() }
-    }
-
-    pub(super) fn for_host(
-        &self,
-        host: &str,
-    ) -> Result<(TlsConnector, ServerName<'static>), TlsError> {
-        let config = self.config.get_or_init(|| build(self.insecure)).clone()?;
-        let name = ServerName::try_from(host.to_owned())
-            .map_err(|_| TlsError::ServerName(host.to_owned()))?;
-        Ok((TlsConnector::from(config), name))
-    }
-}
-
-fn build(insecure: bool) -> Result<Arc<ClientConfig>, TlsError> {
+/// Returns settings that trust the authorities in `SSL_CERT_FILE` and `SSL_CERT_DIR`, or else those
+/// of the system. With `insecure`, they accept every certificate. Blocks while it reads the files.
+///
+/// # Errors
+/// No certificate authority can be loaded.
+pub fn tls_config(insecure: bool) -> Result<ClientConfig, TlsError> {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()?;
@@ -59,7 +39,7 @@ fn build(insecure: bool) -> Result<Arc<ClientConfig>, TlsError> {
         builder.with_root_certificates(native_roots()?).with_no_client_auth()
     };
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
-    Ok(Arc::new(config))
+    Ok(config)
 }
 
 fn native_roots() -> Result<RootCertStore, TlsError> {
