@@ -8,7 +8,7 @@ use http::Uri;
 use hydrascale_config::BucketConfig;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
 use object_store::path::Path;
-use object_store::{ClientConfigKey, ObjectStore, ObjectStoreExt, RetryConfig};
+use object_store::{ObjectStore, ObjectStoreExt, RetryConfig};
 use tokio::time::timeout;
 use url::Url;
 
@@ -18,8 +18,6 @@ use crate::{Error, Name, RecoverySecret};
 
 /// Time limit of a listing. Every attempt starts with one, so a hanging bucket is reported soon.
 const LIST_TIMEOUT: Duration = Duration::from_secs(20);
-/// Time limit of an upload or download: it must end before the next backup is due.
-const TRANSFER_TIMEOUT: &str = "4m";
 /// Retries of one request. The schedule repeats a failed backup anyway.
 const RETRIES_MAX: usize = 3;
 
@@ -42,7 +40,6 @@ impl Bucket {
             .with_allow_http(true)
             // Some compatible services lack that operation.
             .with_disable_bulk_delete(true)
-            .with_config(Key::Client(ClientConfigKey::Timeout), TRANSFER_TIMEOUT)
             .with_retry(RetryConfig { max_retries: RETRIES_MAX, ..RetryConfig::default() })
             .build()?;
         Ok(Self {

@@ -5,20 +5,25 @@
 
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use http::Method;
-use object_store::ClientOptions;
+use hydrascale_net::http_client;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
-    ReqwestConnector,
 };
+use object_store::{ClientConfigKey, ClientOptions};
 
 use crate::Name;
 
+/// Time limit of an upload or download: it must end before the next backup is due.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(240);
+/// Time limit for connecting, with which all retries fit into the time limit of a listing.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 /// Size limit of errors, credentials and confirmations, which take a few kilobytes.
 const MESSAGE_BYTES_MAX: usize = 64 << 10;
 /// Size limit of all pages of one listing: about 30,000 objects, of which a cluster needs 40.
@@ -31,7 +36,15 @@ pub(crate) struct Connector;
 
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        let client = ReqwestConnector::default().connect(options)?;
+        let allow_http = options.get_config_value(&ClientConfigKey::AllowHttp);
+        let client = http_client::builder()
+            .https_only(allow_http.as_deref() != Some("true"))
+            .http1_only()
+            .connect_timeout(CONNECT_TIMEOUT)
+            .timeout(TRANSFER_TIMEOUT)
+            .build()
+            .map(HttpClient::new)
+            .map_err(|error| object_store::Error::Generic { store: "S3", source: error.into() })?;
         Ok(HttpClient::new(Transport { client, listed_bytes: AtomicUsize::new(0) }))
     }
 }
