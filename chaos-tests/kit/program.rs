@@ -31,6 +31,8 @@ pub enum Program {
     Haproxy,
     /// nginx.
     Nginx,
+    /// The forward proxy tinyproxy.
+    Tinyproxy,
     /// Caddy, as a reverse proxy.
     CaddyProxy,
     /// Traefik.
@@ -154,6 +156,7 @@ impl Program {
             Self::Ssh => "ssh",
             Self::Tailscale => &TAILSCALE_TOOL,
             Self::TailscaleOldest => "tailscale@oldest",
+            Self::Tinyproxy => "tinyproxy",
             Self::Traefik => "traefik",
             Self::Tsnet => "tsnet",
             Self::Zitadel => "zitadel",

@@ -1,6 +1,7 @@
 //! If `cluster upgrade check` allows a restart, the restart succeeds. If an input would prevent it,
 //! the status warns and the check refuses.
 
+mod proxy;
 mod traces;
 
 use std::fs;
@@ -61,6 +62,12 @@ pub(crate) fn group() -> Group {
             LIMIT,
             &[Program::Server],
             |context| traces::over_https(context).boxed_local(),
+        ),
+        Scenario::new(
+            "outgoing requests use the proxy, and replicas reach each other without it",
+            LIMIT,
+            &[Program::Server, Program::Tinyproxy],
+            |context| proxy::outgoing_requests(context).boxed_local(),
         ),
     ])
 }

@@ -78,6 +78,8 @@ pub struct Options {
     pub derp_lines: &'static str,
     /// Additional blocks. In all additional lines, `$ADDRESS` is the address of the replica.
     pub blocks: &'static str,
+    /// Additional environment variables of the replicas and their commands.
+    pub variables: &'static [(&'static str, &'static str)],
     /// True if clients get a global name server. `dns_lines` then continue its block `nameservers:`,
     /// as in "\n    split: ...".
     pub global_nameserver: bool,
@@ -116,6 +118,7 @@ impl Options {
         dns_lines: "",
         derp_lines: "",
         blocks: "",
+        variables: &[],
         global_nameserver: false,
         trusted_relays: false,
         balanced_relays: false,

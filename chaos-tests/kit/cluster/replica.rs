@@ -43,6 +43,7 @@ pub struct Replica {
     name: String,
     dir: PathBuf,
     executable: PathBuf,
+    variables: &'static [(&'static str, &'static str)],
     process: Option<Process>,
     starts: usize,
     /// Host of the process, on a network with sites.
@@ -115,6 +116,7 @@ impl Replica {
             leap: leap.transpose()?,
             dir,
             executable: executable.to_owned(),
+            variables: options.variables,
             process: None,
             starts: 0,
         };
@@ -262,7 +264,7 @@ impl Replica {
         self.starts += 1;
         let mut command = self.launcher();
         command.arg("serve").arg("--config").arg(self.dir.join("config.yaml"));
-        command.envs(seaweedfs::VARIABLES);
+        command.envs(seaweedfs::VARIABLES).envs(self.variables.iter().copied());
         let trusted = self.dir.parent().map(certificate::certificate);
         if let Some(file) = trusted.filter(|file| file.exists()) {
             command.env("SSL_CERT_FILE", file);
@@ -379,6 +381,7 @@ impl Replica {
         command
             .args(words)
             .envs(seaweedfs::VARIABLES)
+            .envs(self.variables.iter().copied())
             .args(["--output", "json", "--force"])
             .arg("--config")
             .arg(self.dir.join("config.yaml"))

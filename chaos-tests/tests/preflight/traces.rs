@@ -24,8 +24,8 @@ const EXPORT_PATH: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/
 
 pub(super) async fn over_https(context: Context) -> Result<()> {
     // Replicas get the certificate in the scratch directory as SSL_CERT_FILE.
-    let trusted = acceptor(context.scratch())?;
-    let untrusted = acceptor(&context.scratch().join("untrusted"))?;
+    let trusted = acceptor(context.scratch(), "127.0.0.1", b"h2")?;
+    let untrusted = acceptor(&context.scratch().join("untrusted"), "127.0.0.1", b"h2")?;
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let block = format!("otlp: {{endpoint: 'https://{}'}}\n", listener.local_addr()?);
     let options = Options { blocks: block.leak(), ..Options::default() };
@@ -50,14 +50,14 @@ async fn receive(listener: &TcpListener, tls: &TlsAcceptor) -> Result<String> {
 }
 
 /// Creates a certificate in `dir`, and returns an acceptor that presents it.
-fn acceptor(dir: &Path) -> Result<TlsAcceptor> {
+pub(super) fn acceptor(dir: &Path, host: &str, protocol: &[u8]) -> Result<TlsAcceptor> {
     fs::create_dir_all(dir)?;
-    certificate::make(dir, "127.0.0.1")?;
+    certificate::make(dir, host)?;
     let pem = fs::read(certificate::both(dir))?;
     let chain = vec![CertificateDer::from_pem_slice(&pem)?];
     let mut config = ServerConfig::builder()
         .with_no_client_auth()
         .with_single_cert(chain, PrivateKeyDer::from_pem_slice(&pem)?)?;
-    config.alpn_protocols = vec![b"h2".to_vec()];
+    config.alpn_protocols = vec![protocol.to_vec()];
     Ok(Arc::new(config).into())
 }
