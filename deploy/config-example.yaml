@@ -130,6 +130,8 @@ policy:
 node:
   # Lifetime of a node's key, such as 180d; 0 = no expiry. Keys of tagged nodes never expire.
   expiry: 0
+  # true: only keys from single sign-on expire. Default: false, or true with headscale's oidc.expiry.
+  # expiry_sso_only: false
   # Time before the expiry of its key from which a client shows a warning, at most a quarter of
   # `expiry`; 0 = never. Default: 7d, or 0 if a provider has use_expiry_from_token.
   # expiry_warning: 7d

@@ -15,6 +15,7 @@ pub(crate) mod stored;
 use hydrascale_api_types::cluster::{AnnouncedStatus, ClusterReport, MemberReport};
 use hydrascale_policy::attribute_warning;
 use hydrascale_raft::{Levels, MemberStatus, Status, sealed_under};
+use hydrascale_state::settings::Setting;
 use hydrascale_state::{AttributeKind, State};
 use hydrascale_tailnets::Tailnets;
 use hydrascale_types::{Finding, FindingCode, ReplicaId, Timestamp};
@@ -39,7 +40,7 @@ impl Cluster {
         let status = self.status();
         let tailnets = self.tailnets();
         let state = tailnets.first();
-        let own = self.own_config().get();
+        let own = self.comparable_config(&self.own_config().get());
         let stored = |member: &MemberStatus| {
             let config = state.replica(member.id)?.config.as_ref()?;
             Some((member.id, config))
@@ -59,10 +60,13 @@ impl Cluster {
         report.add_findings(self.acme_warnings(state));
         report.add_findings(refused_clients(state, self.now()));
         report.add_findings(rights::warnings(state, self.now()));
-        // Replicas announce this finding whatever the key expiry is, because the API can change it.
+        // Replicas announce these findings whatever the key expiry is, because the API can change it.
         let keys_never_expire = state.settings().is_some() && state.node_expiry().is_none();
+        let is_undecided =
+            state.node_expiry().is_some() && state.setting_source(Setting::ExpirySsoOnly).is_none();
         report.add_findings(configs.warnings().into_iter().filter(|finding| {
-            finding.code != FindingCode::OidcAccessUnlimited || keys_never_expire
+            (finding.code != FindingCode::OidcAccessUnlimited || keys_never_expire)
+                && (finding.code != FindingCode::OidcExpiryAmbiguous || is_undecided)
         }));
         report.add_findings(self.unrecorded_damage(state));
         if let Some(in_force) = &state.file_settings() {

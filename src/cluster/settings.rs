@@ -5,8 +5,10 @@
 
 use hydrascale_config::digest_key;
 use hydrascale_proto::state::v1::{ConfigSummary, Settings};
+use hydrascale_raft::LEVEL_0_2;
 use hydrascale_state::State;
 use hydrascale_state::settings::{FileSettings, Setting};
+use hydrascale_types::FindingCode;
 
 use super::handle::Cluster;
 use crate::report::config::{Configs, digest_of};
@@ -40,6 +42,10 @@ impl File<'_> {
         }
         for setting in Setting::in_file() {
             let Some(value) = own.get(setting) else { continue };
+            // An upgrade must not change what a file means. New tailnets start with all values.
+            if in_force.get(setting).is_none() && self.only_implies(setting) {
+                continue;
+            }
             let differs = |other: &FileSettings| other.get(setting).is_some_and(|old| old != value);
             if in_force.get(setting) != Some(value) && is_due(&[digest_key(setting)], &differs) {
                 next.set(setting, value);
@@ -53,6 +59,13 @@ impl File<'_> {
             next.fields.replica_grace = own.fields.replica_grace;
         }
         (next != in_force).then(|| next.to_proto())
+    }
+
+    /// Returns true if the value follows from a key that had another meaning in version 0.1.0.
+    fn only_implies(&self, setting: Setting) -> bool {
+        let mut findings = self.summary.into_iter().flat_map(|summary| &summary.findings);
+        setting == Setting::ExpirySsoOnly
+            && findings.any(|finding| finding.code == FindingCode::OidcExpiryAmbiguous.name())
     }
 
     /// Returns the number of replicas that have this file's values of `keys`, and of all replicas.
@@ -69,6 +82,16 @@ impl File<'_> {
 }
 
 impl Cluster {
+    /// Returns the summary without the digest that a replica of 0.1.0 lacks for the same file, as
+    /// long as the cluster can have such replicas.
+    pub(crate) fn comparable_config(&self, summary: &ConfigSummary) -> ConfigSummary {
+        let mut comparable = summary.clone();
+        if self.status().feature_level < Some(LEVEL_0_2) {
+            comparable.shared_keys.retain(|shared| shared.key != Setting::ExpirySsoOnly.key());
+        }
+        comparable
+    }
+
     /// Returns true if, for one of `keys`, more replicas have one other value than have this
     /// replica's. A leader must not apply such a value to the cluster: its file may be outdated.
     pub fn is_outvoted(&self, keys: &[&str]) -> bool {
@@ -114,9 +137,13 @@ mod tests {
     }
 
     fn announcement(id: usize, node: &str) -> Announcement {
+        announcement_of_file(id, &format!("node: {{{node}}}"))
+    }
+
+    fn announcement_of_file(id: usize, lines: &str) -> Announcement {
         let text = format!(
             "server_url: http://hs.test\nprefixes: {{v4: 100.64.0.0/10}}\n\
-             dns: {{magic_dns: false, override_local_dns: false}}\nnode: {{{node}}}"
+             dns: {{magic_dns: false, override_local_dns: false}}\n{lines}"
         );
         let config = Config::from_text(&Environment::default(), "/c.yaml".as_ref(), &text).unwrap();
         Announcement {
@@ -262,5 +289,47 @@ mod tests {
         replicas.cluster.finalize_upgrade().await.unwrap();
         replicas.cluster.ok(op::create_user("alice")).await;
         assert_eq!(code().await, "config_reload_failed");
+    }
+
+    const OIDC_EXPIRY: &str = "oidc: {expiry: 30d}";
+
+    /// Runs replica 1 with a file; returns `node.expiry_sso_only` and the warnings about the expiry.
+    async fn run_with(cluster: &Cluster, lines: &str) -> (bool, Vec<String>) {
+        let file = announcement_of_file(1, lines);
+        cluster.own_config().replace(file.up.config.clone().unwrap());
+        let mut tasks = JoinSet::new();
+        drop(spawn_announcer(cluster.clone(), file.into(), watch::channel(None).1, &mut tasks));
+        sleep(Duration::from_secs(2)).await;
+        let mut warnings = cluster.report().warnings;
+        warnings.retain(|warning| warning.contains("expiry"));
+        (cluster.state().settings().unwrap().expiry_sso_only, warnings)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_upgrade_keeps_the_meaning_of_oidc_expiry_and_warns_until_the_file_decides() {
+        for (decision, expected) in [("expiry: 30d", false), ("expiry_sso_only: true", true)] {
+            let (cluster, _control) = Tailnet::builder().start().await;
+            run_with(&cluster, OIDC_EXPIRY).await;
+            let stored = cluster.state().replica(ReplicaId(1)).unwrap().config.clone().unwrap();
+            assert_eq!(digest_of(&stored, "node.expiry_sso_only"), None);
+
+            cluster.finalize_upgrade().await.unwrap();
+            let (is_sso_only, warnings) = run_with(&cluster, OIDC_EXPIRY).await;
+            assert!(!is_sso_only);
+            assert!(warnings.len() == 1 && warnings[0].contains("0.1.0"), "{warnings:?}");
+            let decided = format!("{OIDC_EXPIRY}\nnode: {{{decision}}}");
+            assert_eq!(run_with(&cluster, &decided).await, (expected, vec![]));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_new_cluster_applies_oidc_expiry_only_to_single_sign_on() {
+        for first_file in ["", OIDC_EXPIRY] {
+            let control = LocalControl::new(Tailnet::builder().now());
+            let cluster = control.handle(ReplicaId(1));
+            cluster.finalize_upgrade().await.unwrap();
+            run_with(&cluster, first_file).await;
+            assert_eq!(run_with(&cluster, OIDC_EXPIRY).await, (true, vec![]));
+        }
     }
 }

@@ -16,8 +16,30 @@ const RENAMED: [(&str, &str); 11] = [
     ("dns.extra_records", "dns_config.extra_records"),
     ("dns.magic_dns", "dns_config.magic_dns"),
     ("dns.base_domain", "dns_config.base_domain"),
-    ("node.expiry", "oidc.expiry"),
+    ("node.expiry", OIDC_EXPIRY),
     ("log.level", "log_level"),
+];
+
+/// Key of headscale 0.28 and older for the lifetime of logins with single sign-on.
+pub(super) const OIDC_EXPIRY: &str = "oidc.expiry";
+
+/// Former keys whose meaning differs from that of their successors, and what to do about it.
+const CHANGED_MEANINGS: [(&str, &str); 3] = [
+    (
+        OIDC_EXPIRY,
+        "headscale applied it only to single sign-on; to keep that when you rename it, also set \
+         node.expiry_sso_only to true",
+    ),
+    (
+        "dns_config.restricted_nameservers",
+        "`config migrate` renames it; its domains are no longer search domains, so list them in \
+         dns.search_domains if you use short names",
+    ),
+    (
+        "dns_config.domains",
+        "`config migrate` renames it; it now also applies without global nameservers or \
+         override_local_dns, so remove the domains that clients must not search",
+    ),
 ];
 
 /// The same for the database, whose reader accepts both names without a notice.
@@ -119,9 +141,9 @@ pub(super) fn translate(reader: &mut Reader<'_>) {
                 "{older} is the former name of {newer}: ignored, because both are set"
             ));
         } else {
-            reader.notice(format!(
-                "{older} is the former name of {newer}: `config migrate` renames it"
-            ));
+            let changed = CHANGED_MEANINGS.iter().find(|(key, _)| *key == older);
+            let advice = changed.map_or("`config migrate` renames it", |(_, advice)| *advice);
+            reader.notice(format!("{older} is the former name of {newer}: {advice}"));
         }
     }
     if reader.lookup("ip_prefixes").is_some() {

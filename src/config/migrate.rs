@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::Config;
-use super::compat::{REMOVED, is_blocking_key, renamed};
+use super::compat::{OIDC_EXPIRY, REMOVED, is_blocking_key, renamed};
 use super::editor::{Editor, NotBlockStyle};
 use super::error::ConfigErrors;
 use super::file::Environment;
@@ -59,7 +59,7 @@ pub fn migrate(
     let before = read(text)?;
     let mut file = File { editor: Editor::new(text), changes: Vec::new() };
     file.disable_removed_keys()?;
-    file.rename_keys()?;
+    file.rename_keys(&before)?;
     file.split_prefixes()?;
     file.state_default_prefix(&before)?;
     if read(&file.editor.text()).map(settings).ok() != Some(settings(before.clone())) {
@@ -104,13 +104,17 @@ impl File {
         Ok(())
     }
 
-    fn rename_keys(&mut self) -> Result<(), NotBlockStyle> {
+    fn rename_keys(&mut self, config: &Config) -> Result<(), NotBlockStyle> {
         // Renaming the whole block keeps the comments between its keys in their places.
         let is_block_renamed = self.has("dns_config") && !self.has("dns");
         if is_block_renamed {
             self.rename("dns_config", "dns")?;
         }
         for (newer, older) in renamed() {
+            // Its meaning depends on the version that created the cluster, which is unknown here.
+            if older == OIDC_EXPIRY && config.tailnet.is_sso_only_implied {
+                continue;
+            }
             let older = match older.strip_prefix("dns_config.") {
                 Some(name) if is_block_renamed => format!("dns.{name}"),
                 Some(_) | None => older.to_owned(),

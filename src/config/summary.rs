@@ -42,8 +42,8 @@ impl Config {
         let shared_keys = own.chain(providers).map(key_digest);
         let warnings = self.findings().into_iter().chain(self.lasting_access_warnings());
         // The API can change the key expiry, so the status decides whether these findings apply.
-        let findings =
-            Vec::from_iter(self.findings().into_iter().chain(self.unchecked_providers()));
+        let conditional = self.implied_sso_only().into_iter().chain(self.unchecked_providers());
+        let findings = Vec::from_iter(self.findings().into_iter().chain(conditional));
         let stored = |finding: &Finding| ConfigFinding {
             code: finding.code.name().to_owned(),
             problem: line(&finding.problem),
@@ -75,6 +75,15 @@ impl Config {
             findings.push(finding(FindingCode::ConfigUnusable, &notice.to_string()));
         }
         findings
+    }
+
+    /// Returns the finding for a cluster that already had this file's `oidc.expiry` under 0.1.0.
+    fn implied_sso_only(&self) -> Option<Finding> {
+        let problem = "oidc.expiry also expires nodes that join without single sign-on, as in \
+                       version 0.1.0 and unlike in headscale";
+        self.tailnet
+            .is_sso_only_implied
+            .then(|| Finding::new(FindingCode::OidcExpiryAmbiguous, "configuration", problem))
     }
 
     /// Returns a warning for each provider whose former users would keep their access with the key

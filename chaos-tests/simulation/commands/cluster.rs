@@ -82,6 +82,7 @@ impl<'a> Draw<'a> {
             ("node.expiry", [0, DAY_MS, 60 * DAY_MS]),
             ("node.max_per_user", [0, 3, 50]),
             ("node.prune_after", [0, MINUTE_MS, DAY_MS]),
+            ("node.expiry_sso_only", switch),
             ("node.routes.regional", switch),
             ("preauth_keys.max_nodes", [0, 2, 50]),
             ("prefixes.allocation", switch),

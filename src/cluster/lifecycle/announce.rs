@@ -157,7 +157,7 @@ fn is_announced(cluster: &Cluster, up: &pb::ReplicaUp) -> bool {
 
 /// Returns the part of the configuration summary that the cluster's feature level allows.
 fn storable_config(cluster: &Cluster, up: &pb::ReplicaUp) -> Option<pb::ConfigSummary> {
-    let mut config = up.config.clone()?;
+    let mut config = cluster.comparable_config(up.config.as_ref()?);
     if feature_level(cluster) < LEVEL_0_2 {
         config.findings.clear();
         config.values.clear();

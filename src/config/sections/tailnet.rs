@@ -34,6 +34,8 @@ pub struct TailnetConfig {
     pub revoked_retention: Option<Duration>,
     /// The same for keys that have expired or are used up (`preauth_keys.expired_retention`).
     pub expired_retention: Option<Duration>,
+    /// True if `node.expiry_sso_only` is on only because the lifetime comes from `oidc.expiry`.
+    pub is_sso_only_implied: bool,
 }
 
 impl TailnetConfig {
@@ -43,9 +45,14 @@ impl TailnetConfig {
         for setting in Setting::in_file() {
             read_setting(reader, setting, &mut settings);
         }
+        let is_sso_only_implied = settings.node_expiry.is_some()
+            && reader.lookup(Setting::NodeExpiry.key()).is_none()
+            && !is_set(reader, Setting::ExpirySsoOnly.key());
+        settings.expiry_sso_only |= is_sso_only_implied;
         let expired = reader.duration("preauth_keys.expired_retention").or(Some(EXPIRED_RETENTION));
         Self {
             settings,
+            is_sso_only_implied,
             revoked_retention: read_revoked_retention(reader),
             expired_retention: expired.filter(|retention| !retention.is_zero()),
         }

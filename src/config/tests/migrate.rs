@@ -58,8 +58,6 @@ node:
   ephemeral:
     # Test runners
     inactivity_timeout: 30m # was 5m
-  # Half a year
-  expiry: 180d
 database:
   type: sqlite3
   sqlite:
@@ -80,6 +78,8 @@ dns:
     magic_dns: true
     base_domain: net.example.com
 oidc:
+  # Half a year
+  expiry: 180d
 ";
     assert_eq!(migrated(old).unwrap(), new);
     let with_crlf = |text: &str| text.replace('\n', "\r\n");

@@ -126,7 +126,7 @@ const TOLERATED: &[(&str, &str)] = &[
     ("cli.timeout: 1d", ""),
     ("cli.timeout: -5s", ""),
     ("node.expiry: never", ""),
-    ("oidc.expiry: never", "node.expiry: 180d"),
+    ("oidc.expiry: never", "oidc.expiry: 180d"),
     ("ephemeral_node_inactivity_timeout: 30s", ""),
     ("ephemeral_node_inactivity_timeout: 1d", ""),
     ("node.routes.ha.probe_interval: off", "node.routes.ha.probe_interval: 0"),

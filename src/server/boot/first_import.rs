@@ -15,6 +15,7 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{ImportRows, ImportStep, InitTailnet, OriginRow};
 use hydrascale_raft::Replica;
 use hydrascale_state::State;
+use hydrascale_state::settings::{FileSettings, level_of_key};
 use hydrascale_types::ReplicaId;
 
 use super::{BootError, headscale_data, noise_key};
@@ -79,10 +80,14 @@ async fn import(
         cluster.note_acme_settings();
     }
     let (key, _) = noise_key::initial(config.noise_key_import.as_deref());
-    let init = boot::init_tailnet(config, &key, &cluster.sealing_keys())?;
+    let mut init = boot::init_tailnet(config, &key, &cluster.sealing_keys())?;
     while cluster.status().feature_level.is_none() {
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
+    let level = cluster.status().feature_level;
+    let mut settings = FileSettings::new(&config.tailnet.settings).to_proto();
+    settings.values.retain(|value| Some(level_of_key(&value.key)) <= level);
+    init.settings = Some(settings);
     let report = loop {
         match attempt(cluster, &init, &document).await {
             Ok(planned) => break read.with_plan(planned),

@@ -248,7 +248,8 @@ impl Txn<'_> {
             return Some(at);
         }
         let now = self.now();
-        let latest = self.state.node_expiry().map(|life| now.saturating_add(life));
+        let lifetime = self.state.key_lifetime(admission.credential.method);
+        let latest = lifetime.map(|life| now.saturating_add(life));
         let wanted = admission.registration.requested_expiry.filter(|at| *at > now);
         match (wanted, latest) {
             (Some(wanted), Some(latest)) => Some(wanted.min(latest)),

@@ -4,7 +4,7 @@ pub(crate) mod apply;
 
 use std::time::Duration;
 
-use hydrascale_proto::state::v1::{DnsOverrides, DnsProfile, OverridesRow};
+use hydrascale_proto::state::v1::{DnsOverrides, DnsProfile, OverridesRow, RegisterMethod};
 
 use super::{Setting, Source};
 use crate::{Change, State};
@@ -28,6 +28,14 @@ impl State {
     /// Returns the lifetime of the node keys of new logins; `None` means unlimited.
     pub fn node_expiry(&self) -> Option<Duration> {
         self.settings()?.node_expiry
+    }
+
+    /// Returns the lifetime of a node key after a login with this method; `None` means no expiry.
+    pub(crate) fn key_lifetime(&self, method: RegisterMethod) -> Option<Duration> {
+        if self.settings()?.expiry_sso_only && method != RegisterMethod::Oidc {
+            return self.setting_limit(Setting::NodeExpiry).map(Duration::from_millis);
+        }
+        self.node_expiry()
     }
 
     /// Returns the keys of the configuration file that are replaced.

@@ -63,6 +63,9 @@ settings! {
     /// Lifetime of a node key, from the node's next login; 0 means no expiry.
     NodeExpiry => node_expiry: OptionalPeriod(SECOND) = None,
         "node.expiry", SettingsScope, Maximum, MIN;
+    /// `node.expiry` applies only to logins with single sign-on. An operator's limit applies to all.
+    ExpirySsoOnly => expiry_sso_only: Switch = false,
+        "node.expiry_sso_only", SettingsScope, Free, LEVEL_0_2;
     /// How long before its key expires a client shows a warning; 0 means never.
     ExpiryWarning => expiry_warning: Period(Duration::ZERO) = 7 * DAY,
         "node.expiry_warning", SettingsScope, Free, LEVEL_0_2;

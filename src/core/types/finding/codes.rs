@@ -282,6 +282,9 @@ codes! {
     /// A person who is removed at the identity provider keeps access.
     OidcAccessUnlimited = "oidc_access_unlimited", Warning,
         "set oidc.refresh_interval, oidc.scim or node.expiry";
+    /// A cluster from version 0.1.0 applies `oidc.expiry` to all logins.
+    OidcExpiryAmbiguous = "oidc_expiry_ambiguous", Warning,
+        "rename it to node.expiry to keep this, or set node.expiry_sso_only to true";
     /// The leader cannot read the provider's metadata or the client secret.
     OidcDiscoveryFailed = "oidc_discovery_failed", Warning,
         "run `doctor` on the leader to check the provider";

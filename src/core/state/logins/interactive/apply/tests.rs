@@ -1,5 +1,5 @@
 use hydrascale_proto::state::v1::{
-    ApproveLogin, LogoutNode, RefusalCode, RegisterNode, RejectLogin, StartLogin,
+    ApproveLogin, LogoutNode, OverrideSettings, RefusalCode, RegisterNode, RejectLogin, StartLogin,
 };
 use hydrascale_types::{NodeId, NodeKey, Timestamp, UserId};
 
@@ -226,4 +226,30 @@ fn logout_expires_now_and_once() {
     assert_eq!(net.state.next_deadline(), None, "nothing is left to announce");
     net.pass(5);
     assert!(net.ok(logout(1, 1)).writes.is_empty());
+}
+
+/// Logs device 1 in with single sign-on, and returns the time until its key expires.
+fn sso_lifetime_ms(net: &mut Tailnet, user: UserId, node_key: u8) -> Option<i64> {
+    let auth_id = net.start_login(1, node_key);
+    let command =
+        ApproveLogin { method: RegisterMethod::Oidc.into(), ..net.approve(&auth_id, user) };
+    let id = NodeId(done_id(&net.ok(command)));
+    node(net, id).expires_at.map(|at| at.unix_ms() - net.now.unix_ms())
+}
+
+#[test]
+fn a_lifetime_for_single_sign_on_spares_other_logins_unless_it_is_a_limit() {
+    let mut net = Tailnet::new();
+    let user = net.create_user("alice");
+    net.ok(OverrideSettings { node_expiry_ms: Some(5_000), ..Default::default() });
+    net.ok(op::change_setting("node.expiry_sso_only", Some(1)));
+    assert_eq!(sso_lifetime_ms(&mut net, user, 1), Some(5_000));
+    let key = net.auth_key(user);
+    let server = net.register(2, &key);
+    assert_eq!(node(&net, server).expires_at, None);
+
+    net.ok(op::change_setting("node.expiry", Some(5_000)));
+    let key = net.auth_key(user);
+    let limited = net.register(3, &key);
+    assert!(node(&net, limited).expires_at.is_some());
 }
