@@ -138,9 +138,13 @@ async fn set_tags(mut call: Call, [id]: Path<1>, body: TagsRequest) -> ApiResult
 async fn set_key(mut call: Call, [id]: Path<1>, body: KeyRequest) -> ApiResult<Empty> {
     let state = call.state_for([Part::SETTINGS]);
     let node = find(&state, &id)?;
-    if body.key_expiry_disabled != node.expires_at.is_none() {
+    // The current key does not tell whether the key of the next login expires.
+    let stays_disabled = node.expiry_is_chosen && node.scheduled_expiry.is_none();
+    let is_disabled = body.key_expiry_disabled;
+    if is_disabled != node.expires_at.is_none() || is_disabled != stays_disabled {
         let life = state.node_expiry().unwrap_or(KEY_LIFE);
-        let expires_at = (!body.key_expiry_disabled).then(|| call.now().saturating_add(life));
+        let expires_at = (!is_disabled)
+            .then(|| node.expires_at.unwrap_or_else(|| call.now().saturating_add(life)));
         nodes::propose_expiry(&mut call, node.id.0, expires_at, true).await?;
     }
     Ok(Empty {})

@@ -202,6 +202,7 @@ impl<'a> Txn<'a> {
         if let Some(old) = &old {
             let is_owned_otherwise = (old.user_id, &old.tags) != (node.user_id, &node.tags);
             node.has_predecessor &= !is_owned_otherwise && old.given_name == node.given_name;
+            node.expiry_is_chosen &= old.user_id == node.user_id;
             if is_owned_otherwise || old.hostinfo.routable_ips != node.hostinfo.routable_ips {
                 node.routes_set_under = 0;
             }

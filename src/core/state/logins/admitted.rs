@@ -130,7 +130,7 @@ impl Txn<'_> {
             ephemeral: admission.is_ephemeral() || old.ephemeral && credential.key.is_none(),
             expires_at: match stays_tagged && !old.is_expired(self.now()) {
                 true => old.expires_at,
-                false => self.expiry(admission),
+                false => self.expiry(Some(old), admission),
             },
             ..old.clone()
         };
@@ -193,6 +193,7 @@ impl Txn<'_> {
             paths_version: PathsVersion::default(),
             has_predecessor: false,
             scheduled_expiry: None,
+            expiry_is_chosen: false,
             hostname,
             ipv4: self.ipv4_of_pools(registration.address_pools, registration.entropy)?,
             ipv6: self.next_ipv6(registration.entropy)?,
@@ -217,7 +218,7 @@ impl Txn<'_> {
             attributes: Default::default(),
             pre_auth_key_id: credential.key.map(|key| key.id),
             ephemeral: admission.is_ephemeral(),
-            expires_at: self.expiry(admission),
+            expires_at: self.expiry(None, admission),
             created_at: self.now(),
             last_seen: None,
         };
@@ -240,16 +241,23 @@ impl Txn<'_> {
         id
     }
 
-    /// Returns the expiry of a login: the one set by the approver, else the default of the settings
-    /// or an earlier time requested by the client. Tagged nodes do not expire.
-    fn expiry(&self, admission: &Admission<'_>) -> Option<Timestamp> {
+    /// Returns the expiry of a login: the one that an administrator has chosen for the node, else
+    /// the approver's, else that of the settings. The client can shorten all but the approver's.
+    /// Tagged nodes do not expire.
+    fn expiry(&self, old: Option<&Node>, admission: &Admission<'_>) -> Option<Timestamp> {
         admission.user_id?;
-        if let Some(at) = admission.credential.expires_at {
-            return Some(at);
-        }
         let now = self.now();
+        let chosen = old.filter(|node| {
+            node.expiry_is_chosen
+                && node.user_id == admission.user_id
+                && node.scheduled_expiry.is_none_or(|at| at > now)
+        });
         let lifetime = self.state.key_lifetime(admission.credential.method);
-        let latest = lifetime.map(|life| now.saturating_add(life));
+        let latest = match (chosen, admission.credential.expires_at) {
+            (Some(node), _) => node.scheduled_expiry,
+            (None, Some(at)) => return Some(at),
+            (None, None) => lifetime.map(|life| now.saturating_add(life)),
+        };
         let wanted = admission.registration.requested_expiry.filter(|at| *at > now);
         match (wanted, latest) {
             (Some(wanted), Some(latest)) => Some(wanted.min(latest)),

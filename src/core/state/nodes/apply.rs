@@ -101,8 +101,13 @@ impl Txn<'_> {
         if limit.is_some_and(|limit| expires_at.is_none_or(|at| at > limit)) {
             return Err(forbidden(reason::limit_keeps_expiry(node.id)));
         }
+        let expiry_is_chosen = match self.authority().is_limited() {
+            true => node.expiry_is_chosen,
+            false => self.ctx.level >= LEVEL_0_2 && expires_at == limit,
+        };
         self.put_node(Node {
             expires_at,
+            expiry_is_chosen,
             scheduled_expiry,
             expired_on_request: expires_at.is_some_and(|at| at <= now),
             logged_out: false,

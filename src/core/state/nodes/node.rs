@@ -97,6 +97,9 @@ pub struct Node {
     pub expires_at: Option<Timestamp>,
     /// Expiry that an administrator has set. Until that time, no login extends the key beyond it.
     pub scheduled_expiry: Option<Timestamp>,
+    /// True if an administrator has chosen the expiry under the current owner. Logins then get
+    /// [`Self::scheduled_expiry`] until that time, or no expiry if there is no schedule.
+    pub expiry_is_chosen: bool,
     /// True if an administrator or a logout expired the node key: no clock makes it valid again.
     pub expired_on_request: bool,
     /// True if the node key has expired only because the node logged out.
@@ -133,6 +136,7 @@ impl Codec for Node {
             name_is_chosen: self.name_is_chosen,
             funnel_name: self.funnel_name.to_string(),
             has_predecessor: self.has_predecessor,
+            expiry_is_chosen: self.expiry_is_chosen,
             scheduled_expiry_ms: self.scheduled_expiry.map(|at| at.unix_ms()),
             ipv4: self.ipv4.map(|ip| ip.to_string()).unwrap_or_default(),
             ipv6: self.ipv6.map(|ip| ip.to_string()).unwrap_or_default(),
@@ -211,6 +215,7 @@ impl Codec for Node {
             name_is_chosen: row.name_is_chosen,
             funnel_name: row.funnel_name.into(),
             has_predecessor: row.has_predecessor,
+            expiry_is_chosen: row.expiry_is_chosen,
             scheduled_expiry: timestamp(row.scheduled_expiry_ms),
             tags: row.tags,
             pre_auth_key_id: row.pre_auth_key_id,

@@ -121,6 +121,7 @@ pub fn node(number: u8) -> Node {
         paths_version: PathsVersion::default(),
         has_predecessor: false,
         scheduled_expiry: None,
+        expiry_is_chosen: false,
         ipv4: Some([100, 64, 0, number].into()),
         ipv6: Some([0xfd7a, 0x115c, 0xa1e0, 0, 0, 0, 0, number.into()].into()),
         hostinfo_json: Arc::from(&b"{\"OS\":\"linux\"}"[..]),

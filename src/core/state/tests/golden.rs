@@ -123,7 +123,16 @@ fn replay(level: u32, recorded: &str) {
 
 fn stable_rows(state: &State) -> Vec<Row> {
     let is_stable = |row: &Row| !TABLES_CHANGED_IN_0_2.contains(&table_name(&row.key).unwrap());
-    state.rows().filter(is_stable).collect()
+    state.rows().filter(is_stable).map(without_chosen_expiry).collect()
+}
+
+/// Removes the field of a node that the same commands set only at `LEVEL_0_2`.
+fn without_chosen_expiry(mut row: Row) -> Row {
+    if table_name(&row.key).unwrap() == "nodes" {
+        let node = v1::NodeRow::decode(&*row.value).unwrap();
+        row.value = v1::NodeRow { expiry_is_chosen: false, ..node }.encode_to_vec().into();
+    }
+    row
 }
 
 #[test]

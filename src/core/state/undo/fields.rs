@@ -172,6 +172,7 @@ impl Values {
         let expiry = NodeRow {
             user_id,
             expires_at_ms: node.expires_at.map(Timestamp::unix_ms),
+            expiry_is_chosen: node.expiry_is_chosen,
             scheduled_expiry_ms: node.scheduled_expiry.map(Timestamp::unix_ms),
             ..NodeRow::default()
         };

@@ -191,14 +191,23 @@ impl Txn<'_> {
         if node.user_id != old.user_id.map(UserId) {
             return Err(conflict(reason::undo_changed_later()));
         }
-        if node.expires_at.map(Timestamp::unix_ms) != new.expires_at_ms {
+        let current = node.expires_at.map(Timestamp::unix_ms);
+        let is_unchanged = current == new.expires_at_ms;
+        // After a logout, the next login would bring the extension back.
+        let returns = node.expiry_is_chosen
+            && node.scheduled_expiry.map(Timestamp::unix_ms) == new.expires_at_ms;
+        if !is_unchanged && !returns {
             return Ok(());
         }
         self.run_for_caller(v1::SetNodeExpiry {
             node_id: node.id.0,
-            expires_at_ms: old.expires_at_ms,
+            expires_at_ms: current.into_iter().chain(old.expires_at_ms).min(),
             renewable: old.scheduled_expiry_ms.is_none(),
-        })
+        })?;
+        let mut restored = self.existing_node(node.id)?;
+        restored.expiry_is_chosen &= old.expiry_is_chosen;
+        self.put_node(restored);
+        Ok(())
     }
 
     /// Approves the routes that a change has withdrawn, and withdraws those that it has approved.

@@ -212,7 +212,11 @@ fn complete(mut change: JournalRow, before: &State, after: &State) -> Option<Jou
         }
         FieldKind::NodeAddress if change.before.is_none() => return None,
         FieldKind::NodeExpiry => {
-            let [old, new] = node_values(&change).map(|row| row.expires_at_ms.unwrap_or(i64::MAX));
+            // A disabled expiry outlasts an absent one, which the next login may replace.
+            let [old, new] = node_values(&change).map(|row| match row.expires_at_ms {
+                Some(at) => (at, false),
+                None => (i64::MAX, row.expiry_is_chosen),
+            });
             return (new > old).then_some(change);
         }
         FieldKind::NodeRoutes => {

@@ -253,3 +253,36 @@ fn a_lifetime_for_single_sign_on_spares_other_logins_unless_it_is_a_limit() {
     let limited = net.register(3, &key);
     assert!(node(&net, limited).expires_at.is_some());
 }
+
+/// Returns a tailnet whose keys last 5 seconds, and the owner of its node 1.
+fn with_expiring_node() -> (Tailnet, UserId) {
+    let mut net = Tailnet::new();
+    let user = net.create_user("alice");
+    net.ok(op::change_setting("node.expiry", Some(5_000)));
+    sso_lifetime_ms(&mut net, user, 1);
+    (net, user)
+}
+
+#[test]
+fn a_disabled_or_extended_expiry_survives_logins_until_the_next_decision() {
+    for lifetime in [None, Some(60_000)] {
+        let (mut net, user) = with_expiring_node();
+        let at = lifetime.map(|ms| net.now.unix_ms() + ms);
+        net.ok(op::set_expiry(1, at));
+        assert_eq!(sso_lifetime_ms(&mut net, user, 2), lifetime);
+        net.ok(LogoutNode { machine_key: vec![1; 32].into(), node_key: vec![2; 32].into() });
+        assert_eq!(sso_lifetime_ms(&mut net, user, 3), lifetime);
+        net.ok(op::set_expiry(1, Some(0)));
+        assert_eq!(sso_lifetime_ms(&mut net, user, 4), Some(5_000));
+    }
+}
+
+#[test]
+fn a_disabled_expiry_does_not_pass_to_another_owner() {
+    let (mut net, user) = with_expiring_node();
+    net.ok(op::set_tags(1, &["tag:a"]));
+    net.ok(op::set_expiry(1, None));
+    for node_key in [2, 3] {
+        assert_eq!(sso_lifetime_ms(&mut net, user, node_key), Some(5_000));
+    }
+}
