@@ -266,6 +266,8 @@ hydrascale_machine::reasons! {
     login_expiry_in_past() "expiry is in the past: name a later time or none";
     login_not_found(auth_id) "login {auth_id:?} not found: it ran out or never began; log in again";
     login_rejected(auth_id) "login {auth_id} was rejected: begin a new one";
+    login_superseded(auth_id)
+        "login {auth_id} was replaced by a newer one: use the link that the device shows now";
     machine_key_ambiguous()
         "machine key maps to ambiguous node ownership: delete the nodes of this device that are \
          not in use";

@@ -113,7 +113,7 @@ impl Reason {
             ),
             Self::Expired => (
                 "This link has expired or was already used",
-                "If your device still waits, log in there again to get a new link.",
+                "If your device still waits, open its newest link, or log in there again.",
             ),
             Self::Declined => ("The identity provider did not sign you in", RETRY_ADVICE),
             Self::InvalidGrant | Self::InvalidToken => {

@@ -83,6 +83,7 @@ impl Purpose {
             Self::Node(id) => state
                 .pending_login(id)
                 .filter(|login| !login.rejected && login.approved_node.is_none())
+                .filter(|login| !state.is_superseded(login))
                 .map(|login| Pending::Node(login)),
             Self::Check(id) => state
                 .ssh_check(id)
@@ -227,6 +228,12 @@ impl Pending<'_> {
             Self::Node(_) if state.node(NodeId(id)).is_some_and(|node| node.awaits_approval) => {
                 Page::new("This device waits for approval")
                     .text("It connects as soon as an administrator approves it.")
+            }
+            Self::Node(_) if state.is_locked_out(NodeId(id)) => {
+                Page::new("This device waits for a signature").text(
+                    "Tailnet Lock is on. If `tailscale lock status` on the device says that it is \
+                     locked out, ask an administrator to sign it.",
+                )
             }
             Self::Node(_) => Page::new("Device connected").fact("Device", name(state, NodeId(id))),
             Self::Check(_) | Self::Admin(_) => Page::new("Login approved"),

@@ -42,6 +42,7 @@ impl Txn<'_> {
             return Err(refuse(RefusalCode::Precondition, reason::tag_retired(tag)));
         }
         self.use_key(admission.credential.key);
+        self.close_logins_of(admission.registration.machine_key);
         match node {
             Some(node) => self.renew_node(node, admission),
             None => self.add_node(admission, hostinfo),

@@ -83,6 +83,19 @@ impl Codec for PendingLogin {
 }
 
 impl State {
+    /// Returns the stored logins of a device.
+    fn logins_of(&self, machine_key: MachineKey) -> impl Iterator<Item = &PendingLogin> {
+        let entries = self.index.logins_by_machine.get(machine_key);
+        entries.filter_map(|(_, auth_id)| Some(&**self.pending_login(auth_id)?))
+    }
+
+    /// Returns true if the device has since begun a login with another node key. A client keeps only
+    /// its newest key, so approving this login would not connect it.
+    pub fn is_superseded(&self, login: &PendingLogin) -> bool {
+        self.logins_of(login.machine_key)
+            .any(|other| other.created_at > login.created_at && other.node_key != login.node_key)
+    }
+
     pub(crate) fn index_pending_login(
         &mut self,
         auth_id: &str,

@@ -178,7 +178,8 @@ impl State {
         node.is_some_and(|node| node.active_routes().next().is_some() || self.may_host(id))
     }
 
-    pub(crate) fn is_locked_out(&self, id: NodeId) -> bool {
+    /// Returns true if Tailnet Lock is on and the node lacks a valid signature.
+    pub fn is_locked_out(&self, id: NodeId) -> bool {
         self.node(id).is_some_and(|node| self.lock.locks_out(node))
     }
 

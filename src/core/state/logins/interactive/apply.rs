@@ -3,10 +3,11 @@
 
 use std::cmp::Reverse;
 
+use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{
     ApproveLogin, LogoutNode, Refusal, RefusalCode, RejectLogin, StartLogin,
 };
-use hydrascale_types::{NodeId, UserId};
+use hydrascale_types::{MachineKey, NodeId, UserId};
 
 use crate::apply::precondition::state_changed;
 use crate::apply::result::{OpResult, done, invalid, no_such_login, refuse};
@@ -101,6 +102,9 @@ impl Txn<'_> {
                 reason::login_approved(&op.auth_id, node),
             ));
         }
+        if self.ctx.level >= LEVEL_0_2 && self.state.is_superseded(&login) {
+            return Err(refuse(RefusalCode::Precondition, reason::login_superseded(&op.auth_id)));
+        }
         if timestamp(op.expires_at_ms).is_some_and(|at| at <= self.now()) {
             return Err(invalid(reason::login_expiry_in_past()));
         }
@@ -133,6 +137,23 @@ impl Txn<'_> {
             expires_at: timestamp(op.expires_at_ms),
         };
         self.admit(&registration, &credential)
+    }
+
+    /// Deletes the undecided logins of a device that has logged in. Their approval would replace
+    /// the node key that the client now uses.
+    pub(crate) fn close_logins_of(&mut self, machine_key: MachineKey) {
+        if self.ctx.level < LEVEL_0_2 {
+            return;
+        }
+        let undecided: Vec<String> = self
+            .state
+            .logins_of(machine_key)
+            .filter(|login| login.approved_node.is_none() && !login.rejected)
+            .map(|login| login.auth_id.clone())
+            .collect();
+        for auth_id in undecided {
+            self.delete::<PendingLogin>(auth_id);
+        }
     }
 
     pub(crate) fn reject_login(&mut self, op: &RejectLogin) -> OpResult {

@@ -286,3 +286,28 @@ fn a_disabled_expiry_does_not_pass_to_another_owner() {
         assert_eq!(sso_lifetime_ms(&mut net, user, node_key), Some(5_000));
     }
 }
+
+#[test]
+fn an_older_link_neither_connects_a_device_nor_logs_it_out() {
+    let mut net = Tailnet::new();
+    let user = net.create_user("alice");
+    let old = net.start_login(1, 1);
+    net.pass(1);
+    let new = net.start_login(1, 2);
+    let outdated = net.approve(&old, user);
+    assert!(refusal(&net.apply(outdated.clone())).1.contains("replaced by a newer one"));
+    let id = approve(&mut net, &new, user);
+    assert_eq!(refusal(&net.apply(outdated)).0, RefusalCode::LoginNotFound);
+    assert_eq!(node(&net, id).node_key, NodeKey::from_bytes([2; 32]));
+}
+
+#[test]
+fn a_link_does_not_log_out_a_device_that_has_since_used_a_pre_auth_key() {
+    let mut net = Tailnet::new();
+    let user = net.create_user("alice");
+    let link = net.start_login(1, 2);
+    let key = net.auth_key(user);
+    net.register(1, &key);
+    let outdated = net.approve(&link, user);
+    assert_eq!(refusal(&net.apply(outdated)).0, RefusalCode::LoginNotFound);
+}
