@@ -32,6 +32,7 @@
   release-scripts
 
 CRASH_ROUNDS ?= 200
+export SIMULATION_TIERS := log attacker tailnets netmaps changes careless liveness cluster
 # End of the name of a directory of results, so that those of another executable do not count.
 OF_EXECUTABLE = $(if $(HYDRASCALE_BIN),-$(shell sha256sum "$(HYDRASCALE_BIN)" | cut -c1-16))
 # The revision that upgrade tests start from: the newest release before this commit. 8f1c640f is 0.1.0, tagged or not.
@@ -113,12 +114,11 @@ cli-targets:
 advisories:
 	@$(STAGE) advisories .ci/advisories $(ADVISORY_DB)
 
-# SEED=N SEEDS=1 repeats one seed, TIER=log, cluster, liveness, careless, netmaps, changes, attacker or tailnets selects one tier, and
-# SHRINK=1 reduces the first failure.
+# SEED=N SEEDS=1 repeats one seed, TIER=name selects one of SIMULATION_TIERS, and SHRINK=1 reduces the first failure.
 # BUG=name plants a known bug (chaos-tests/planted), and the run must fail.
-# Only a run without SEED, SEEDS, TIER and BUG resumes and writes the report. Such a run uses the optimised profile
+# Only a run without SEED, SEEDS and BUG resumes and writes the report. Such a run uses the optimised profile
 # `checked`, as planted and chaos-long do; PROFILE=dev uses the build of the tests instead.
-SELECTED = $(SEED)$(SEEDS)$(TIER)$(BUG)
+SELECTED = $(SEED)$(SEEDS)$(BUG)
 SERIES_PROFILE = $(or $(PROFILE),$(if $(SELECTED),dev,checked))
 SERIES_DIR = $(CARGO_TARGET_DIR)/$(SERIES_PROFILE:dev=debug)
 SOURCES = $(if $(BUG),.ci/planted)
@@ -126,7 +126,7 @@ SIMULATION = $(SOURCES) $(CARGO_TEST) --profile $(SERIES_PROFILE) --test simulat
 SIMULATE = $(if $(SELECTED),,.ci/report) env HYDRASCALE_SIM_SEED=$(SEED) HYDRASCALE_SIM_SEEDS=$(SEEDS) \
   HYDRASCALE_SIM_BUG=$(BUG) HYDRASCALE_SIM_SHRINK=$(SHRINK) $(SIMULATION) -- --ignored --nocapture --test-threads 1
 simulate: setup-build
-	$(if $(filter-out log cluster liveness careless netmaps changes attacker tailnets,$(TIER)),$(error TIER=$(TIER) is not a tier: use log, cluster, liveness, careless, netmaps, changes, attacker or tailnets))
+	$(if $(filter-out $(SIMULATION_TIERS),$(TIER)),$(error TIER=$(TIER) is not a tier: use one of $(SIMULATION_TIERS)))
 	@.ci/tools python
 	@$(STAGE) simulate-build $(SIMULATION) --no-run
 	@$(STAGE) simulate $(SIMULATE) chosen_seeds_of_the_$(TIER)

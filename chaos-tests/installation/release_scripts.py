@@ -10,7 +10,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 PROGRAMS = {
     "bin/cargo": """printf '%s\\n' "failover::a leader's [disk] dies" failover::second guides::README $NEW_SCENARIO""",
-    "bin/make": 'case $1 in dist*) out=${2#DIST=}${1#dist}; mkdir -p "$out"; echo "$COMPILER" | cat - src/main.rs >"$out/hydrascale"; esac',
+    "bin/make": 'case $1 in dist*) out=${2#DIST=}${1#dist}; mkdir -p "$out"; echo "$COMPILER" | cat - src/main.rs >"$out/hydrascale";; *) [ "$*" != "$FAILING" ]; esac',
     ".ci/test": '[ "$3" != "$FAILING" ]',
     ".ci/report": "",
 }
@@ -18,6 +18,8 @@ FILES = {
     "Cargo.toml": '[workspace.package]\nversion = "1.2.3"\n',
     "deploy/helm/hydrascale/Chart.yaml": "version: 1.2.3\nappVersion: 1.2.3\n",
     ".github/CHANGELOG.md": "## 1.2.3 (not released yet)\nNews\n",
+    "chaos-tests/fuzz/corpus/derp.base64": "",
+    "chaos-tests/fuzz/corpus/stun.base64": "",
     "src/console/guides.txt": "",
     "src/main.rs": "first",
 }
@@ -49,7 +51,7 @@ class Release(unittest.TestCase):
 
     def check(self, variables="", succeeds=True):
         """Returns the steps that the release check runs."""
-        output = self.shell(f"{variables} .ci/release-check", succeeds)
+        output = self.shell(f"SIMULATION_TIERS='log cluster' {variables} .ci/release-check", succeeds)
         return [line.removeprefix("==> ") for line in output.splitlines() if line.startswith("==> ")]
 
     def test_another_machine_continues_only_with_the_same_executable(self):
@@ -59,7 +61,12 @@ class Release(unittest.TestCase):
         shutil.rmtree(self.cache)
         steps = self.check("COMPILER=other")
         self.assertIn("soak", steps)
-        self.assertNotIn("fuzz", steps)
+        self.assertNotIn("fuzz/stun", steps)
+
+    def test_another_machine_repeats_no_finished_simulation_tier(self):
+        self.check("FAILING='simulate TIER=cluster'", succeeds=False)
+        shutil.rmtree(self.cache)
+        self.assertEqual(self.check(), ["simulate/cluster", "dist"])
 
     def test_a_fix_repeats_the_named_steps_and_records_the_others_as_carried_over(self):
         self.check()
