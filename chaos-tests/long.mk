@@ -41,7 +41,8 @@ PREVIOUS_COMMIT = $(shell git rev-parse --short --verify --quiet "$(PREVIOUS)^{c
 BUILD_PREVIOUS = $(STAGE) predecessor-build .ci/predecessor $(PREVIOUS_COMMIT)
 PREVIOUS_SERVER = $(HYDRASCALE_TEST_CACHE)/predecessor/$(PREVIOUS_COMMIT)/hydrascale
 
-# STEP=text selects steps, and LIST=1 runs none. After a fix, REPEAT='A|B' keeps the results of all other steps.
+# STEP=text selects steps, LIST=1 runs none, and JOBS=N runs N scenarios at once.
+# After a fix, REPEAT='A|B' keeps the results of all other steps.
 release-check: test-build
 	@.ci/release-check $(if $(LIST),--list,"$(STEP)")
 

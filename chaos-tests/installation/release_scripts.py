@@ -9,9 +9,15 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 PROGRAMS = {
-    "bin/cargo": """printf '%s\\n' "failover::a leader's [disk] dies" failover::second guides::README $NEW_SCENARIO""",
+    "bin/runner": """case $3 in
+        '') printf '%s\\tcurl\\n' "failover::a leader's [disk] dies" failover::second guides::README $NEW_SCENARIO ;;
+        "$FAILING") exit 1 ;;
+        "$SKIPPED") echo 'test result: ok. 0 passed; 0 failed; 1 ignored' ;;
+        *) echo 'test result: ok. 1 passed; 0 failed; 0 ignored' ;;
+    esac""",
     "bin/make": 'case $1 in dist*) out=${2#DIST=}${1#dist}; mkdir -p "$out"; echo "$COMPILER" | cat - src/main.rs >"$out/hydrascale";; *) [ "$*" != "$FAILING" ]; esac',
-    ".ci/test": '[ "$3" != "$FAILING" ]',
+    ".ci/scenario-runner": "echo runner",
+    ".ci/tools": "",
     ".ci/report": "",
 }
 FILES = {
@@ -67,6 +73,10 @@ class Release(unittest.TestCase):
         self.check("FAILING='simulate TIER=cluster'", succeeds=False)
         shutil.rmtree(self.cache)
         self.assertEqual(self.check(), ["simulate/cluster", "dist"])
+
+    def test_a_parallel_run_records_neither_failed_nor_skipped_scenarios(self):
+        self.check("JOBS=2 FAILING=failover::second SKIPPED=guides::README", succeeds=False)
+        self.assertEqual(self.check(), ["failover::second", "guides::README"])
 
     def test_a_fix_repeats_the_named_steps_and_records_the_others_as_carried_over(self):
         self.check()
