@@ -1,6 +1,6 @@
 //! Details that the API adds to errors during an outage.
 //!
-//! Replica names default to host names, so anonymous callers see only replica IDs.
+//! Replica names default to host names, so anonymous callers and additional tailnets see only IDs.
 
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
@@ -16,7 +16,10 @@ use super::state::ApiState;
 /// have been revoked since, so the details include nothing about the tailnet, and no addresses.
 pub(super) fn explain(api: &ApiState, request: &Parts, error: ApiError) -> ApiError {
     let cluster = &api.cluster;
-    if error.kind() != ErrorKind::Unavailable || cluster.check_serving().is_err() {
+    if error.kind() != ErrorKind::Unavailable
+        || !cluster.is_first()
+        || cluster.check_serving().is_err()
+    {
         return error;
     }
     let attempt = Attempt::current(cluster, cluster.state());
@@ -25,9 +28,8 @@ pub(super) fn explain(api: &ApiState, request: &Parts, error: ApiError) -> ApiEr
     };
     let status = cluster.status();
     let mut error = error.with_names(&status.names());
-    let may_read_status = cluster.is_first()
-        && !caller.is_limited_key()
-        && check_permission(&caller, &GET_CLUSTER_STATUS.route).is_ok();
+    let may_read_status =
+        !caller.is_limited_key() && check_permission(&caller, &GET_CLUSTER_STATUS.route).is_ok();
     if may_read_status && !status.quorum {
         let replicas = status.members.iter().map(|member| ReplicaState {
             name: member.name.clone(),
@@ -42,8 +44,8 @@ pub(super) fn explain(api: &ApiState, request: &Parts, error: ApiError) -> ApiEr
 
 /// Replaces the replica IDs in a server error with names. The caller must be authenticated.
 pub(super) fn name_replicas(api: &ApiState, response: Response) -> Response {
-    let is_server_error = response.status().is_server_error();
-    let Some(error) = response.extensions().get::<ApiError>().filter(|_| is_server_error) else {
+    let needs_names = response.status().is_server_error() && api.cluster.is_first();
+    let Some(error) = response.extensions().get::<ApiError>().filter(|_| needs_names) else {
         return response;
     };
     let named = error.clone().with_names(&api.cluster.status().names());
@@ -96,6 +98,18 @@ mod tests {
         assert_eq!(explain(&tailnet.api_state(Access::ApiKey), &request, error("1")), error("1"));
         let response = name_replicas(&local, error("1").into_response());
         assert_eq!(response.extensions().get::<ApiError>(), Some(&error("local")));
+    }
+
+    #[tokio::test]
+    async fn outage_errors_do_not_show_replica_names_to_an_additional_tailnet() {
+        let first = TestTailnet::new().await;
+        let cluster = first.cluster.create_tailnet("acme").await;
+        let api = ApiState { cluster, ..first.api_state(Access::LocalTrust) };
+        let error = || ApiError::new(ErrorKind::Unavailable, "replica 1");
+        let (request, ()) = Request::new(()).into_parts();
+        assert_eq!(explain(&api, &request, error()), error());
+        let response = name_replicas(&api, error().into_response());
+        assert_eq!(response.extensions().get::<ApiError>(), Some(&error()));
     }
 
     async fn replicas(tailnet: &TestTailnet, key: &str) -> Value {
