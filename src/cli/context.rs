@@ -143,6 +143,13 @@ impl<'a, 'b> Context<'a, 'b> {
         }
     }
 
+    /// Returns the flags that a suggested command needs to reach the same cluster and tailnet.
+    pub(super) fn target_flags(&self) -> String {
+        let config = self.global.config.iter().map(|path| format!(" --config {}", path.display()));
+        let tailnet = self.global.tailnet.iter().map(|name| format!(" --tailnet {name}"));
+        config.chain(tailnet).collect()
+    }
+
     /// Prints the warnings of a response, if it has any.
     pub(super) fn warn(&mut self, warnings: &[String]) {
         for warning in warnings {
@@ -238,5 +245,20 @@ impl<'a, 'b> Context<'a, 'b> {
         }
         self.out.result(declined, &Value::object(&[("Result", declined)]))?;
         Ok(false)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_suggested_command_goes_to_the_same_tailnet() {
+        let (mut out, mut err, mut input) = (std::io::sink(), std::io::sink(), std::io::empty());
+        let mut output = Output::new(&mut out, &mut err, &mut input, false);
+        let environment = Environment::new([], None);
+        let global = GlobalArgs { tailnet: Some("acme".to_owned()), ..GlobalArgs::default() };
+        let context = Context::new(&environment, global, &mut output, None);
+        assert_eq!(context.target_flags(), " --tailnet acme");
     }
 }

@@ -51,6 +51,18 @@ fn edits_that_are_not_applied_are_kept() {
 }
 
 #[test]
+fn the_commands_for_kept_edits_go_to_the_same_cluster() {
+    let replica = Replica::start(start_replica);
+    let dir = tempfile::tempdir().unwrap();
+    let config = dir.path().join("staging.yaml");
+    fs::write(&config, "cli: {timeout: 30s}\n").unwrap();
+    let flag = format!("--config {}", config.display());
+    let (_, _, err) = edit(&replica, "echo mine >>", &flag);
+    assert!(take_draft(&err).is_some(), "{err}");
+    assert_eq!(err.lines().filter(|line| line.ends_with(&flag)).count(), 2, "{err}");
+}
+
+#[test]
 fn a_concurrent_change_is_not_overwritten() {
     let replica = Replica::start(start_replica);
     let dir = tempfile::tempdir().unwrap();
