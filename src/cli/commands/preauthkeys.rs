@@ -80,7 +80,7 @@ pub struct KeyArgs {
     /// ID of the key
     #[arg(short, long, conflicts_with = "keys")]
     id: Option<u64>,
-    /// Ignored, accepted for older scripts: owner of the key
+    /// Owner of the keys that are given by description; older scripts pass it with any key
     #[arg(short, long, short_alias = 'n', alias = "namespace", hide = true)]
     user: Option<String>,
     /// Whole keys, or their IDs, prefixes or descriptions
@@ -248,7 +248,14 @@ async fn find(api: &ApiClient, which: &KeyArgs) -> anyhow::Result<Vec<(u64, Stri
     if let Some(id) = which.id {
         return Ok(vec![(id, id.to_string())]);
     }
-    let keys = api.call(LIST_PRE_AUTH_KEYS.call([])).await?.pre_auth_keys;
+    let mut keys = api.call(LIST_PRE_AUTH_KEYS.call([])).await?.pre_auth_keys;
+    let is_description = |text: &String| keys.iter().all(|key| !(KEYS.has_id)(key, text));
+    if let Some(user) = &which.user
+        && which.keys.iter().any(is_description)
+    {
+        let id = users::find_id(api, user).await?;
+        keys.retain(|key| key.user.as_ref().is_some_and(|user| user.id == id));
+    }
     which
         .keys
         .iter()

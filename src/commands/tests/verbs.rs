@@ -146,6 +146,15 @@ fn a_typo_in_one_name_deletes_no_node() {
 }
 
 #[test]
+fn a_description_does_not_select_the_key_of_another_user() {
+    let replica = start();
+    run(&replica, "preauthkeys create --user bob --description onboarding").unwrap();
+    let error = run(&replica, "preauthkeys delete --user alice onboarding").unwrap_err();
+    assert!(error.contains("no pre-auth key matches"), "{error}");
+    run(&replica, "preauthkeys delete --user bob onboarding").unwrap();
+}
+
+#[test]
 fn an_error_says_at_which_target_the_command_stopped() {
     let error = run(&start(), "users delete frank alice").unwrap_err();
     assert!(error.contains("stopped at target 2 of 2 (alice)"), "{error}");
