@@ -48,7 +48,7 @@ pub(super) struct Group {
 
 #[derive(Serialize)]
 struct Member {
-    /// Name or email address. The policy can name users who do not exist yet.
+    /// Name, email address or provider ID. The policy can name users who do not exist yet.
     user: String,
     source: &'static str,
     until: Option<Timestamp>,
@@ -58,7 +58,10 @@ impl Group {
     pub(super) fn contains(&self, user: &UserJson) -> bool {
         self.members.iter().any(|member| {
             let name = member.user.trim_end_matches('@');
-            !name.is_empty() && (name == user.name || name.eq_ignore_ascii_case(&user.email))
+            !name.is_empty()
+                && (name == user.name
+                    || name == user.provider_id
+                    || name.eq_ignore_ascii_case(&user.email))
         })
     }
 }
@@ -116,4 +119,23 @@ fn of_policy(text: &str) -> anyhow::Result<BTreeMap<String, Vec<Member>>> {
         groups.insert(name.clone(), Vec::from_iter(members));
     }
     Ok(groups)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_member_that_the_policy_names_by_provider_id_is_in_the_group() {
+        let user = json!({
+            "id": "1", "name": "alice", "createdAt": "2025-06-15T12:00:00Z", "displayName": "",
+            "email": "", "providerId": "https://id.test/7", "provider": "oidc", "profilePicUrl": "",
+        });
+        let user: UserJson = serde_json::from_value(user).unwrap();
+        let policy = r#"{"groups": {"group:eng": ["https://id.test/7@"]}}"#;
+        let (name, members) = of_policy(policy).unwrap().pop_first().unwrap();
+        assert!(Group { name, members }.contains(&user));
+    }
 }
