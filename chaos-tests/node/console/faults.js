@@ -90,7 +90,7 @@ async function invalidInput(admin) {
   await admin.see('tried to rename');
   await admin.goTo('Policy');
   await admin.fill('From', 'alice@');
-  await expectRefusal(admin, 'To', 'nothing:22', 'Ask', /nothing/);
+  await expectRefusal(admin, 'To', 'nothing:22', 'Check', /nothing/);
   await admin.editPolicy((text) => text.replace('tcp:5432', 'tcp:5433'));
   await admin.see('test(s) failed');
   await admin.editPolicy((text) => text.replace('"src": ["group:dev"]', '"src": ["group:ops"]'));

@@ -103,10 +103,10 @@ async function request(member, approver) {
   await member.page.getByRole('link', { name: 'Request this access' }).click();
   await member.see('Shown to the approver');
   await member.fill('Reason', 'Repair the index of orders');
-  await member.fill('Time', '9h');
+  await member.fill('Duration', '9h');
   await member.click('Request');
   await member.see('between 1 second and 8 hours');
-  await member.fill('Time', `${ACCESS_MS / 1000}s`);
+  await member.fill('Duration', `${ACCESS_MS / 1000}s`);
   await member.confirm('Request');
   await member.seeRow('dave@example.com', 'Waiting', 'Withdraw');
   await approver.goTo('Requests');

@@ -35,10 +35,10 @@ const PAGES = {
     /ada-lovelace-phone 100\.64\.0\.\d+ .*This user has no pre-auth keys\. .*History .*ada[.-]lovelace/,
   ],
   groups: [/group:contractors .*group:support/, /group:finance 16 users \w+\.\w+, .*? and 13 more 2 places Policy/],
-  services: [/svc:shop .*1 of 1 host healthy .*Funnel is on/, /svc:shop 100\.64\.1\.47 tcp:80 /],
+  services: [/svc:shop .*1 of 1 host healthy .*Using Funnel/, /svc:shop 100\.64\.1\.47 tcp:80 /],
   'services/svc:shop': [
     /1 of 1 host healthy DNS name shop\.tail\.test .*tailscale serve --service=svc:shop/,
-    /Named in the policy line 50 .*web By the policy Healthy .*created the service svc:shop/,
+    /Policy references line 50 .*web By the policy Healthy .*created the service svc:shop/,
   ],
   routes: [
     /Waiting for approval .*10\.2\.0\.0\/16 .*Subnets .*Served, no standby .*No approved exit node/,
@@ -59,7 +59,7 @@ const PAGES = {
     /changed the routes of gateway approved routes 10\.1\.0\.0\/16 .*changed the tags of gateway/,
     /API key \w+ changed the tags of router-\d tags tag:router user ben\.lovelace/,
   ],
-  'keys?tab=automation': [/No OAuth client has been created\. .*Federated identities/],
+  'keys?tab=automation': [/No OAuth client yet\. .*Federated identities/],
   settings: [/Device approval .*Key lifetime .*OpenID Connect .*Issuer http.*admin: ops .*Every 1h.*SCIM Off/],
 };
 

@@ -95,7 +95,7 @@ async function helpOneself(member, admin, take) {
   await take('my-nodes', member);
   await member.goTo('Requests');
   await member.click('Request group:finance');
-  await member.fill('Reason', 'Close the books of December');
+  await member.fill('Reason', 'Close the books for December');
   await member.confirm('Request');
   await member.page.close();
   await admin.goTo('Requests');

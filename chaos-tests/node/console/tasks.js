@@ -119,7 +119,7 @@ const TASKS = {
     await admin.page.getByRole('link', { name: 'Line 6 of the policy' }).click();
     await admin.fill('From', 'laptop');
     await admin.fill('To', 'db:5432');
-    await admin.click('Ask');
+    await admin.click('Check');
     await admin.see('Allowed.');
     await admin.see(`Allowed by, line ${6 + round}:`);
   },

@@ -60,7 +60,7 @@ const termsFields = ({ maxDurationMs }: Group): Field[] => [
   { name: 'reason', label: 'Reason', hint: 'Shown to the approver and recorded in the audit log.' },
   {
     name: 'time',
-    label: 'Time',
+    label: 'Duration',
     value: shortDuration(Math.min(maxDurationMs, DEFAULT_MS)),
     hint: `For example, 30m or 2h; at most ${shortDuration(maxDurationMs)}.`,
   },

@@ -41,7 +41,7 @@ const COLUMNS = {
   Who: (row: Row) => (row.kind === 'user' ? [<a href={userLink(row)}>{row.name}</a>, names(row.devices)] : row.name),
   To: (row: Row) => [row.destination, names(row.hosts)],
   Allows: ({ ports, sshUsers, notes }: Row) => [
-    sshUsers.length > 0 ? `SSH as ${list(sshUsers)}` : list(ports),
+    sshUsers.length > 0 ? `SSH as ${list(sshUsers)}` : list(ports.map((port) => (port === '*' ? 'All ports' : port))),
     <small>{list(notes)}</small>,
   ],
   Access: terms,

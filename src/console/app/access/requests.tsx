@@ -31,7 +31,7 @@ export function decisionCount() {
 const COLUMNS = {
   User: (request: Request) => <strong>{request.user}</strong>,
   Group: (request: Request) => <Chip text={request.group} />,
-  Time: (request: Request) => shortDuration(request.durationMs),
+  Duration: (request: Request) => shortDuration(request.durationMs),
   Reason: (request: Request) => request.reason,
   Requested: (request: Request) => <Time at={request.createdAt} />,
   State: ({ state, until, decidedBy, endedBy }: Request) => [
@@ -88,7 +88,7 @@ function Details({ id }: { id: string }) {
   useRedraw();
   const show = ({ reason, durationMs, opens, warnings = [] }: Request) => (
     <>
-      <Facts facts={{ Reason: reason, Time: `${shortDuration(durationMs)}, starting at approval` }} />
+      <Facts facts={{ Reason: reason, Duration: `${shortDuration(durationMs)}, starting at approval` }} />
       {opens && <Facts facts={{ 'Gives access to': opens.map((line) => <div>{line}</div>) }} />}
       {warnings.map((text) => (
         <Notice tone="warn">{text}.</Notice>

@@ -24,7 +24,7 @@ export const ACTIONS: Record<string, string> = {
   'lock.sign': 'signed|sign nodes for %',
   'lock.update': 'changed|change the trusted keys of %',
   'node.approve_routes': 'approved|approve routes of %',
-  'node.login': 'logged|log in with %',
+  'node.login': 'authenticated|authenticate %',
   'node.logout': 'logged|log out %',
   'node.report_posture': 'reported|report posture attributes of %',
   'node.reuse_name': 'gave|give % the name of the node that it replaces',

@@ -15,7 +15,7 @@ export function Picture({ status }: { status: ClusterStatus }) {
   const history = readHistory().data;
   const relayed = ({ id, reachable }: Member) => {
     const last = reachable && history && trafficOf(history, id).at(-1);
-    return last ? `, relays ${rate(last.value)}` : '';
+    return last ? `, relaying ${rate(last.value)}` : '';
   };
   return (
     <svg

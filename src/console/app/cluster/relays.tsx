@@ -23,7 +23,7 @@ export function Relays() {
     Relay: (relay: Relay) => relay.name,
     'Home relay for': (relay: Relay) => count(relay.homes, 'node'),
     Latency: (relay: Relay) => latency(relay, 0.5),
-    'Slowest 5 %': (relay: Relay) => latency(relay, 0.95),
+    '95th percentile': (relay: Relay) => latency(relay, 0.95),
   };
   return (
     <Section title="Relays">

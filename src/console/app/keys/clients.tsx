@@ -80,7 +80,7 @@ export function Clients({ kind }: { kind: Kind }) {
       columns={columns}
       id={(credential) => credential.id}
       actions={actions}
-      empty={`No ${noun} has been created.`}
+      empty={`No ${noun} yet.`}
     />
   );
   const create = can(scope) && <DialogButton dialog={() => edit(kind, tags)}>{`Create ${noun}`}</DialogButton>;

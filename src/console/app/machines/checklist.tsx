@@ -96,7 +96,7 @@ function deviceSteps(machines: Machine[]): Step[] {
   return [
     {
       title: 'Connect a node',
-      text: joined(first) ?? 'Waiting for the first node. It uses the official Tailscale client.',
+      text: joined(first) ?? 'Waiting for the first node. Connect it with the official Tailscale client.',
       isDone: !!first,
       action: <Button onClick={openAddDevice}>Add first node</Button>,
     },

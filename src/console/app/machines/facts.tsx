@@ -69,7 +69,7 @@ export function Identity({ machine }: Props) {
   const facts = {
     ID: <Copyable text={machine.id} />,
     Registered: <Time at={machine.createdAt} />,
-    'Registered by': authKey ? (
+    'Registered with': authKey ? (
       can('auth_keys:read') ? (
         <a href={link('keys', { q: preAuthKey.key, all: 'true' })}>{authKey}</a>
       ) : (

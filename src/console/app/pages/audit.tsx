@@ -183,7 +183,9 @@ const Day = ({ day, records }: { day: string; records: AuditRecord[] }) => (
             <Sentence record={record} />
             <Changes record={record} />
           </div>
-          <span class="origin">{[record.source, record.replica].filter(Boolean).join(' at ')}</span>
+          <span class="origin">
+            {record.source} {record.replica && `via replica ${record.replica}`}
+          </span>
           <UndoMenu record={record} />
         </li>
       ))}

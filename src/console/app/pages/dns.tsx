@@ -133,13 +133,13 @@ const operatorOf = ({ address }: Resolver) => Object.entries(PRESETS).find(([, a
 const NameServers = ({ nameservers }: Configuration) => (
   <List
     title="Name servers"
-    about="Used for all other domains."
+    about="Used for names that MagicDNS and split DNS do not cover."
     origin={KEYS.global}
     add={['Add name servers', changes.addNameServers]}
   >
     <Table
       rows={nameservers}
-      columns={{ Address: resolver, Operator: operatorOf }}
+      columns={{ Address: resolver, Provider: operatorOf }}
       id={(server) => server.address}
       actions={({ address }) => rowMenu(address, () => changes.editNameServers([address], []))}
       empty="Nodes use their local name servers."
@@ -173,7 +173,7 @@ function SplitDomains({ splitDNS }: Configuration) {
 const SearchDomains = ({ searchPaths }: Configuration) => (
   <List
     title="Search domains"
-    about="Nodes append them to short names."
+    about="Domains to try when resolving a short name."
     origin={KEYS.search}
     add={['Add search domain', changes.addSearchDomain]}
   >

@@ -37,7 +37,7 @@ export function Logins() {
   const pending = !isLimited() && readPending();
   const settings = can('feature_settings:read') && readSettings().data;
   return (
-    <Page title="Logins" summary="Requests waiting for an administrator.">
+    <Page title="Logins" summary="Logins and nodes waiting for an administrator.">
       {pending && (
         <Section title="Pending logins" summary="Nodes that have started a login but have no owner yet.">
           <Loaded from={pending} show={({ registrations }) => <Registrations logins={registrations} />} />
@@ -127,7 +127,7 @@ function Waiting({ machines }: { machines: Machine[] }) {
     Owner: (machine: Machine) => <Owner machine={machine} />,
     System: (machine: Machine) => <System machine={detailed.find(({ id }) => id === machine.id) ?? machine} />,
     'Host name': (machine: Machine) => machine.name,
-    'Registered by': (machine: Machine) =>
+    'Registered with': (machine: Machine) =>
       machine.preAuthKey ? <code>{machine.preAuthKey.key}</code> : METHODS[machine.registerMethod],
     Created: (machine: Machine) => <Time at={machine.createdAt} />,
   };

@@ -45,7 +45,7 @@ export function Machines() {
         <Overview all={all} />
       ) : (
         <Empty icon={MonitorSmartphone} title="No nodes yet">
-          A node appears here as soon as it has joined the tailnet.
+          Nodes appear here when they join the tailnet.
         </Empty>
       )}
     </>

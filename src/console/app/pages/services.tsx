@@ -49,7 +49,7 @@ function List() {
   return (
     <Page
       title="Services"
-      summary="A service has one name and one address, and several nodes can host it."
+      summary="A service gives an application a stable name and address, whichever nodes host it."
       actions={create}
     >
       <Loaded from={readServices()} show={show} />

@@ -13,7 +13,7 @@ import { VERDICTS, Ways } from './way';
 
 const FIELDS: Field[] = [
   { name: 'src', label: 'From', hint: 'For example, alice@, tag:web or a node.' },
-  { name: 'dst', label: 'To', hint: 'With a port, such as db:5432.' },
+  { name: 'dst', label: 'To', hint: 'Include a port, such as db:5432.' },
   { name: 'proto', label: 'Protocol', hint: 'Defaults to TCP or UDP.', isOptional: true },
 ];
 
@@ -32,7 +32,7 @@ export function Question({ etag, text, edit }: { etag: string; text: string; edi
     <section class="card question">
       <h2>Can it connect?</h2>
       <small>Checks the saved policy, not your draft.</small>
-      <Form fields={fields} submit="Ask" action={ask}>
+      <Form fields={fields} submit="Check" action={ask}>
         {test && edit && !text.includes(format(test.value)) && (
           <DialogButton dialog={() => testDialog(test, text, edit)}>Save as test</DialogButton>
         )}

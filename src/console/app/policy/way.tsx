@@ -39,7 +39,7 @@ function Way({ answer }: { answer: Answer }) {
             <strong>Fix this first:</strong> <Message text={obstacle.text} />
           </p>
           <p>
-            <strong>Remedy:</strong> <Message text={obstacle.problem.advice} />
+            <strong>Next step:</strong> <Message text={obstacle.problem.advice} />
           </p>
           {obstacle.problem.command && <Code text={obstacle.problem.command} />}
         </>

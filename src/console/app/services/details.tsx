@@ -46,7 +46,7 @@ export function ServicePage({ service }: { service: Service }) {
     Addresses: addrs.map((address, index) => [index > 0 && <br />, <Copyable text={address} />]),
     Ports: ports.join(', '),
     Tags: tags.length > 0 && chips(tags),
-    'Named in the policy':
+    'Policy references':
       uses.length > 0 &&
       uses.map(({ line }, index) => [index > 0 && ', ', <a href={link('policy', { line: `${line}` })}>line {line}</a>]),
   };
@@ -63,7 +63,7 @@ export function ServicePage({ service }: { service: Service }) {
       <Section title="Hosts" summary="Each client uses one healthy host, and moves to another one when it fails.">
         <Loaded from={readHosts(service)} show={({ hosts }) => <Hosts service={service} hosts={hosts} />} />
       </Section>
-      <Section title="Add a host" summary="Run this on a node that has a tag, with your application on port 8000.">
+      <Section title="Add a host" summary="Run this on a tagged node where your application listens on port 8000.">
         <Code text={serveCommand(service)} />
       </Section>
       {can('logs:configuration:read') && <History target={name} />}

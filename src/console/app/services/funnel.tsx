@@ -47,7 +47,7 @@ export function Funnel() {
     );
   }
   return (
-    <Section title="Funnel" summary="A node publishes one of its ports on the internet, without a public address.">
+    <Section title="Funnel" summary="Publish a port on the internet, even from a node with no public address.">
       {can('devices:core:read') && <FunnelProblems />}
       <Loaded from={readEntries()} show={show} />
     </Section>
@@ -78,7 +78,7 @@ function Published() {
     return working.length === 0 ? <span class="quiet">None</span> : working.map(link);
   }
   return (
-    <Setting title="Funnel is on" about="Nodes that anyone on the internet can reach through an ingress.">
+    <Setting title="Using Funnel" about="Nodes that anyone on the internet can reach through an ingress.">
       <Loaded from={readFunnel()} show={show} />
     </Setting>
   );

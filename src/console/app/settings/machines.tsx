@@ -87,10 +87,7 @@ const AutoUpdates = ({ isOn }: { isOn: boolean }) => (
 );
 
 const MemberPage = ({ isOn }: { isOn: boolean }) => (
-  <Setting
-    title="Member page"
-    about="Users without a role sign in here to manage their own nodes and to request access."
-  >
+  <Setting title="Member page" about="Members can sign in to the console to manage their own nodes and request access.">
     <Switch
       name="the member page"
       isOn={isOn}

@@ -79,7 +79,7 @@ function Machines({ user }: { user: Person }) {
     Node: (machine: Machine) => [<MachineLink machine={machine} />, ' ', <Labels machine={machine} />],
     Address: (machine: Machine) => machine.ipAddresses[0] && <Copyable text={machine.ipAddresses[0]} />,
     System: (machine: Machine) => <System machine={machine} />,
-    'Key expiry': (machine: Machine) => (machine.expiry ? <Time at={machine.expiry} /> : 'never'),
+    'Key expiry': (machine: Machine) => (machine.expiry ? <Time at={machine.expiry} /> : 'Never'),
     'Last seen': (machine: Machine) => <LastSeen machine={machine} />,
   };
   const show = (machines: Machine[]) => (
