@@ -175,7 +175,7 @@ impl Visit {
     fn devices_page(&self, notice: Option<&str>, session: &str) -> Page {
         let state = self.sso.cluster.state();
         let waiting: Vec<_> = state.waiting_nodes().collect();
-        let mut page = notice.into_iter().fold(Page::new("Waiting devices"), Page::text);
+        let mut page = notice.into_iter().fold(Page::new("Device approval"), Page::text);
         if waiting.is_empty() {
             page = page.text("No devices are waiting for approval.");
         } else if waiting.len() > WAITING_DEVICES_SHOWN {
@@ -232,10 +232,13 @@ fn program(url: &str) -> String {
 
 fn describe(page: Page, state: &State, node: &Node) -> Page {
     let user = node.user_id.and_then(|id| state.user(id));
-    let owner = user.map_or_else(|| node.tags.join(", "), |user| user.audit_name());
+    let owner = user.map_or_else(|| node.tags.join(", "), |user| user.login_name());
+    let registered = node.created_at.to_string().replace('T', " ");
     page.heading(&node.given_name)
         .fact("Owner", shorten(&owner))
+        // Users choose their own names, so two owners can look alike.
+        .fact("User ID", user.map(|user| user.id.to_string()).unwrap_or_default())
         .fact("Operating system", shorten(&node.hostinfo.os))
         .fact("Machine key", node.machine_key.short())
-        .fact("Registered", node.created_at.to_string())
+        .fact("Registered", format!("{registered:.16} UTC"))
 }

@@ -156,8 +156,8 @@ impl Pending<'_> {
 
     /// Returns the top of the confirmation page, and the label of its first button.
     pub(super) fn question(self, state: &State) -> (Page, &'static str) {
-        const WARNING: &str = "Continue only if you started this yourself. If another person sent \
-                               you the link, cancel: that person would get your access.";
+        const WARNING: &str = "Continue only if you started this yourself. If someone sent \
+                               you the link, cancel, or they will get your access.";
         match self {
             Self::Admin(task) => task.question(),
             Self::Node(login) => {
@@ -227,7 +227,7 @@ impl Pending<'_> {
         let page = match self {
             Self::Node(_) if state.node(NodeId(id)).is_some_and(|node| node.awaits_approval) => {
                 Page::new("This device is waiting for approval")
-                    .text("It connects as soon as an administrator approves it.")
+                    .text("It will connect as soon as an administrator approves it.")
             }
             Self::Node(_) if state.is_locked_out(NodeId(id)) => {
                 Page::new("This device is waiting for a signature").text(
