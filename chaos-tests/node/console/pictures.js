@@ -92,6 +92,7 @@ async function helpOneself(member, admin, take) {
   await administer('nodes expire -i dave-phone');
   await administer('access groups set finance --approvers group:ops --max 8h');
   await member.see('has expired');
+  await member.see('wiki-1');
   await take('my-nodes', member);
   await member.goTo('Requests');
   await member.click('Request group:finance');
