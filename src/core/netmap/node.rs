@@ -27,6 +27,9 @@ const STORE_NO_NETMAP: &str = "disable-cache-network-maps";
 const SHOW_SUGGESTION: &str = "suggest-exit-node-ui";
 /// Attribute by which a policy takes [`SHOW_SUGGESTION`] away.
 const SHOW_NO_SUGGESTION: &str = "disable-suggest-exit-node-ui";
+/// Latest `tailcfg.Node.KeyExpiry` that is sent: 2200-01-01. A node can choose its own expiry, so
+/// this is limited like every other value that a node passes to its peers.
+const KEY_EXPIRY_MAX: Timestamp = Timestamp::from_unix_ms(7_258_118_400_000);
 
 /// Input from which the nodes of netmaps are built.
 #[derive(Clone, Copy)]
@@ -138,7 +141,7 @@ fn describe(
         name: node_name(node, &config.dns.base_domain),
         user: owner(node),
         key: node.node_key,
-        key_expiry: node.expires_at,
+        key_expiry: node.expires_at.map(|at| at.min(KEY_EXPIRY_MAX)),
         key_signature: signature.map(|signature| tailcfg::Base64(signature.bytes().to_vec())),
         disco_key: node.disco_key,
         allowed_ips: Some(addresses.iter().copied().chain(routes).collect()),

@@ -125,6 +125,15 @@ fn every_key_expiry_of_one_moment_is_announced() {
 }
 
 #[test]
+fn peers_do_not_get_a_key_expiry_after_the_limit() {
+    let mut net = tailnet(2);
+    net.expire(SECOND, Some(200 * 365 * 86_400_000));
+    let delta = net.take_delta();
+    let peers = message_for(&net, &delta, FIRST).unwrap().peers_changed;
+    assert_eq!(peers[0].key_expiry.unwrap().to_string(), "2200-01-01T00:00:00Z");
+}
+
+#[test]
 fn an_expired_key_that_is_renewed_brings_back_what_hung_on_it() {
     let mut net = tailnet(2);
     net.update(
