@@ -20,6 +20,7 @@ use crate::effects;
 use crate::output::Output;
 use crate::progress::Progress;
 use crate::stored_login::Logins;
+use crate::suggestions::TargetFlags;
 use crate::value::Value;
 
 /// Maximum time by which looking up the name of the tailnet delays a change.
@@ -40,13 +41,13 @@ pub struct Context<'a, 'b> {
 
 impl<'a, 'b> Context<'a, 'b> {
     /// Creates a context. `form` is the default form of the output, if the command has two.
-    pub const fn new(
+    pub fn new(
         environment: &'a Environment,
         global: GlobalArgs,
         out: &'a mut Output<'b>,
         form: Option<OutputForm>,
     ) -> Self {
-        let review = Review { mode: global.write_mode, question: None, describe: None };
+        let review = Review { mode: global.write_mode, ..Review::default() };
         Self { environment, global, out, form, client: None, review }
     }
 
@@ -104,6 +105,8 @@ impl<'a, 'b> Context<'a, 'b> {
     pub fn api(&mut self) -> anyhow::Result<&ApiClient> {
         if self.client.is_none() {
             let config = self.api_config()?;
+            self.review.target = TargetFlags::new(&self.global);
+            self.out.set_target(self.review.target.clone());
             if let Some(form) = self.form {
                 self.out.set_form(config.output_form.unwrap_or(form));
             }
@@ -141,13 +144,6 @@ impl<'a, 'b> Context<'a, 'b> {
             let name = session.tailnet.as_deref().unwrap_or(FIRST_TAILNET_NAME);
             self.out.note(&format!("Tailnet: {name} ({server})"));
         }
-    }
-
-    /// Returns the flags that a suggested command needs to reach the same cluster and tailnet.
-    pub(super) fn target_flags(&self) -> String {
-        let config = self.global.config.iter().map(|path| format!(" --config {}", path.display()));
-        let tailnet = self.global.tailnet.iter().map(|name| format!(" --tailnet {name}"));
-        config.chain(tailnet).collect()
     }
 
     /// Prints the warnings of a response, if it has any.
@@ -245,20 +241,5 @@ impl<'a, 'b> Context<'a, 'b> {
         }
         self.out.result(declined, &Value::object(&[("Result", declined)]))?;
         Ok(false)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_suggested_command_goes_to_the_same_tailnet() {
-        let (mut out, mut err, mut input) = (std::io::sink(), std::io::sink(), std::io::empty());
-        let mut output = Output::new(&mut out, &mut err, &mut input, false);
-        let environment = Environment::new([], None);
-        let global = GlobalArgs { tailnet: Some("acme".to_owned()), ..GlobalArgs::default() };
-        let context = Context::new(&environment, global, &mut output, None);
-        assert_eq!(context.target_flags(), " --tailnet acme");
     }
 }

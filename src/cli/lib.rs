@@ -19,6 +19,7 @@ pub mod program;
 mod progress;
 mod protobuf;
 mod stored_login;
+mod suggestions;
 mod table;
 mod targets;
 mod time;

@@ -13,6 +13,7 @@ use serde_json::ser::PrettyFormatter;
 use crate::format::Format;
 use crate::progress::Progress;
 use crate::protobuf;
+use crate::suggestions::TargetFlags;
 use crate::table::{COLORS, Table, TableStyle};
 use crate::value::Value;
 
@@ -27,6 +28,7 @@ pub struct Output<'a> {
     is_wide: bool,
     format: Format,
     form: OutputForm,
+    target: TargetFlags,
 }
 
 /// Stream of results, which remembers that its reader has gone.
@@ -70,6 +72,7 @@ impl<'a> Output<'a> {
             is_wide: false,
             format: Format::Human,
             form: OutputForm::RestApi,
+            target: TargetFlags::default(),
         }
     }
 
@@ -94,6 +97,11 @@ impl<'a> Output<'a> {
     /// Sets the form of values in machine-readable formats.
     pub(super) const fn set_form(&mut self, form: OutputForm) {
         self.form = form;
+    }
+
+    /// Sets the flags that are added to the commands that messages suggest.
+    pub(super) fn set_target(&mut self, target: TargetFlags) {
+        self.target = target;
     }
 
     /// Returns the form of values in machine-readable formats.
@@ -162,7 +170,7 @@ impl<'a> Output<'a> {
     /// Prints a result: `sentence` in text format, else `value`.
     pub fn result(&mut self, sentence: &str, value: &impl Serialize) -> anyhow::Result<()> {
         match self.format {
-            Format::Human => self.text(format_args!("{sentence}\n")),
+            Format::Human => self.text(self.target.add_to(sentence) + "\n"),
             Format::Json | Format::JsonLine | Format::Yaml => self.machine(&Value::of(value)?),
         }
     }
@@ -211,6 +219,7 @@ impl<'a> Output<'a> {
 
     /// Prints a message to the error stream, in addition to the result.
     pub fn note(&mut self, text: &str) {
+        let text = self.target.add_to(text);
         // A failure cannot be reported if this stream is closed too.
         let _ = print(self.err, &format!("{text}\n"), &[]);
     }
@@ -226,7 +235,7 @@ impl<'a> Output<'a> {
     /// Prints the error of a command.
     pub fn error(&mut self, message: &str) {
         let text = match self.format {
-            Format::Human => format!("Error: {message}\n"),
+            Format::Human => format!("Error: {}\n", self.target.add_to(message)),
             Format::Json | Format::JsonLine | Format::Yaml => {
                 let value =
                     Value::Map(vec![("error".to_owned(), Value::String(message.to_owned()))]);
@@ -305,6 +314,7 @@ impl<'a> Output<'a> {
 
     /// Asks a question on standard error, and returns the line that answers it.
     pub fn ask(&mut self, question: &str) -> anyhow::Result<String> {
+        let question = self.target.add_to(question);
         print(self.err, &format!("{question} "), &[])?;
         self.err.flush()?;
         let mut answer = String::new();
@@ -381,6 +391,22 @@ mod tests {
         assert_eq!(print(Format::Human), (String::new(), "Error: no user 7\n".to_owned()));
         assert_eq!(print(Format::JsonLine).1, "{\"error\":\"no user 7\"}\n");
         assert_eq!(print(Format::Yaml).1, "error: no user 7\n");
+    }
+
+    #[test]
+    fn suggested_commands_name_the_tailnet_except_in_data() {
+        let global = crate::GlobalArgs { tailnet: Some("acme".to_owned()), ..Default::default() };
+        let text = "run `undo 7`";
+        for (format, count) in [(Format::Human, 3), (Format::Json, 0)] {
+            let (out, err) = printed(format, |output| {
+                output.set_target(TargetFlags::new(&global));
+                output.result(text, &text).unwrap();
+                output.hint(text);
+                output.error(text);
+                output.bytes(text.as_bytes()).unwrap();
+            });
+            assert_eq!((out + &err).matches("--tailnet acme").count(), count);
+        }
     }
 
     #[test]

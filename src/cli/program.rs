@@ -18,7 +18,7 @@ use hydrascale_config::Environment;
 
 pub use self::argv::reorder;
 pub use self::command::CommonCommand;
-pub(crate) use self::dry_run::print_if_stopped;
+pub(crate) use self::dry_run::{TAILNET_COMMANDS, print_if_stopped};
 pub use self::help::{EXAMPLES, GROUPS, tree};
 use crate::{Context, GlobalArgs, Output};
 

@@ -10,6 +10,7 @@ use hyper::StatusCode;
 use serde::{Deserialize, Serialize};
 
 use super::{ApiClient, ApiRequest, ApiResponse, ClientError};
+use crate::suggestions::TargetFlags;
 use crate::{Output, effects};
 
 /// Time that `--dry-run` gets in addition to `cli.timeout`: a replica's own limit for a request.
@@ -46,6 +47,8 @@ pub(crate) struct Review {
     pub(crate) question: Option<Question>,
     /// Describes the response that the write would get.
     pub(crate) describe: Option<Arc<Describe>>,
+    /// Flags for the commands that a preview suggests.
+    pub(crate) target: TargetFlags,
 }
 
 /// What is known about a change before it is sent.
@@ -193,17 +196,16 @@ impl Review {
 
     /// Asks on the terminal of the process. Only a yes is not an error.
     fn ask(&self, preview: &str) -> Result<(), ClientError> {
+        let prompt = |text: &str| self.target.add_to(&format!("{preview}{text}"));
         let (text, declined) = match &self.question {
             Some(Question::Name { text, name }) => {
-                return Output::with_standard_streams(|out| {
-                    out.confirm_name(&format!("{preview}{text}"), name)
-                })
-                .map_err(|error| ClientError::Unanswered(error.into()));
+                return Output::with_standard_streams(|out| out.confirm_name(&prompt(text), name))
+                    .map_err(|error| ClientError::Unanswered(error.into()));
             }
             Some(Question::YesOrNo { text, declined }) => (text.as_str(), declined.as_str()),
             None => ("Apply this change?", "Nothing was changed"),
         };
-        match Output::with_standard_streams(|out| out.confirm(&format!("{preview}{text}"))) {
+        match Output::with_standard_streams(|out| out.confirm(&prompt(text))) {
             Ok(true) => Ok(()),
             Ok(false) => Err(ClientError::Declined(declined.to_owned())),
             Err(error) => Err(ClientError::Unanswered(error.into())),

@@ -10,7 +10,7 @@ use crate::{ClientError, Output, Value};
 const FLAG: &str = "dry-run";
 
 /// Commands that manage a tailnet through the API, and write nothing on this host.
-const TAILNET_COMMANDS: &[&str] = &[
+pub(crate) const TAILNET_COMMANDS: &[&str] = &[
     "access",
     "apikeys",
     "auth",

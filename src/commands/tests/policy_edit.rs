@@ -59,7 +59,7 @@ fn the_commands_for_kept_edits_go_to_the_same_cluster() {
     let flag = format!("--config {}", config.display());
     let (_, _, err) = edit(&replica, "echo mine >>", &flag);
     assert!(take_draft(&err).is_some(), "{err}");
-    assert_eq!(err.lines().filter(|line| line.ends_with(&flag)).count(), 2, "{err}");
+    assert_eq!(err.matches(&format!(": hydrascale {flag} policy ")).count(), 2, "{err}");
 }
 
 #[test]

@@ -49,7 +49,7 @@ pub(super) async fn run(
         // A leftover temporary file does no harm.
         let _ = fs::remove_file(&draft.path);
     } else {
-        let (path, flags) = (draft.path.display(), context.target_flags());
+        let path = draft.path.display();
         let step = match result.as_ref().err().and_then(|error| error.downcast_ref::<ClientError>())
         {
             _ if draft.newer_etag.is_some() => "After you merge the other change",
@@ -58,8 +58,8 @@ pub(super) async fn run(
         };
         context.out.note(&format!(
             "Your edits are saved in {path}\n\
-             To compare them with the current policy: hydrascale policy diff --file {path}{flags}\n\
-             {step}: hydrascale policy set --file {path} --if-match {}{flags}",
+             To compare them with the current policy: hydrascale policy diff --file {path}\n\
+             {step}: hydrascale policy set --file {path} --if-match {}",
             draft.newer_etag.as_ref().unwrap_or(&draft.etag)
         ));
     }

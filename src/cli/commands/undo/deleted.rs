@@ -157,10 +157,10 @@ pub(crate) async fn offer_node(
         && let Ok(list) = context.api()?.call(LIST_DELETED_NODES.call([]).query("id", id)).await
         && !list.nodes.is_empty()
     {
-        let (name, flags) = (argument(id, name), context.target_flags());
+        let name = argument(id, name);
         context.out.hint(&format!(
-            "To undo this within 7 days, run `nodes restore {name}{flags}`. If the device is lost \
-             or stolen, run `nodes delete --stolen {name}{flags}`."
+            "To undo this within 7 days, run `nodes restore {name}`. If the device is lost or \
+             stolen, run `nodes delete --stolen {name}`."
         ));
     }
     Ok(())
@@ -176,9 +176,9 @@ pub(crate) async fn offer_user(
         && let Ok(list) = context.api()?.call(LIST_DELETED_USERS.call([])).await
         && list.users.iter().any(|user| user.id == id)
     {
-        let (name, flags) = (argument(id, name), context.target_flags());
+        let name = argument(id, name);
         context.out.hint(&format!(
-            "To undo this within 7 days, run `users undelete {name}{flags}`. Keys are not restored."
+            "To undo this within 7 days, run `users undelete {name}`. Keys are not restored."
         ));
     }
     Ok(())
