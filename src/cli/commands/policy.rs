@@ -306,7 +306,9 @@ async fn rollback(version: Option<u64>, context: &mut Context<'_, '_>) -> anyhow
     };
     let Some(version) = version.or_else(|| kept.get(1).map(|stored| stored.version)) else {
         bail!(
-            "version {} is the only stored version: there is no earlier one to restore",
+            "version {} is the only stored version: there is no earlier one to restore; change \
+             the policy with `policy edit`, or replace it with `policy set FILE` (a file that \
+             contains only {{}} allows all traffic, like a tailnet without a policy)",
             current.version
         );
     };
