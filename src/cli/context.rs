@@ -140,7 +140,7 @@ impl<'a, 'b> Context<'a, 'b> {
         let lookup = Box::pin(api.call(GET_SESSION.call([])));
         let Ok(Ok(session)) = tokio::time::timeout(ANNOUNCE_TIMEOUT, lookup).await else { return };
         let logins = Logins::load(self.environment).unwrap_or_default();
-        if session.sees_tailnets || logins.all().len() > 1 {
+        if session.sees_tailnets || logins.is_ambiguous() {
             let name = session.tailnet.as_deref().unwrap_or(FIRST_TAILNET_NAME);
             self.out.note(&format!("Tailnet: {name} ({server})"));
         }

@@ -23,6 +23,9 @@ pub(super) struct StoredLogin {
     pub(super) api_key: String,
     /// Name of the tailnet, unless it is the first.
     pub(super) tailnet: Option<String>,
+    /// True if a logout left this as the current login, and the user has not selected it since.
+    #[serde(default)]
+    pub(super) is_fallback: bool,
 }
 
 impl StoredLogin {
@@ -120,10 +123,23 @@ impl Logins {
     /// Makes `login` the current one. It replaces an earlier login to the same tailnet.
     pub(super) fn set_current(&mut self, login: StoredLogin) {
         self.remove(&login);
-        self.0.insert(0, login);
+        self.0.insert(0, StoredLogin { is_fallback: false, ..login });
     }
 
-    pub(super) fn remove(&mut self, login: &StoredLogin) {
+    /// Removes `login`, and falls back to the most recently selected of the others.
+    pub(super) fn log_out(&mut self, login: &StoredLogin) {
+        self.remove(login);
+        if let Some(current) = self.0.first_mut() {
+            current.is_fallback = true;
+        }
+    }
+
+    /// Returns true if the user could be mistaken about which login is the current one.
+    pub(super) fn is_ambiguous(&self) -> bool {
+        self.0.len() > 1 || self.0.iter().any(|login| login.is_fallback)
+    }
+
+    fn remove(&mut self, login: &StoredLogin) {
         self.0.retain(|other| other.tailnet != login.tailnet || !other.is_for(&login.server));
     }
 
@@ -191,7 +207,12 @@ mod tests {
 
     fn login(host: &str, tailnet: Option<&str>, key: &str) -> StoredLogin {
         let server = format!("https://{host}.example");
-        StoredLogin { server, api_key: key.to_owned(), tailnet: tailnet.map(str::to_owned) }
+        StoredLogin {
+            server,
+            api_key: key.to_owned(),
+            tailnet: tailnet.map(str::to_owned),
+            is_fallback: false,
+        }
     }
 
     fn four_logins() -> Logins {

@@ -49,8 +49,12 @@ pub async fn login(args: LoginArgs, context: &mut Context<'_, '_>) -> anyhow::Re
     } else {
         browser::log_in(&server, environment, context.out).await?
     };
-    let login =
-        StoredLogin { server: server.url.as_str().to_owned(), api_key, tailnet: server.tailnet };
+    let login = StoredLogin {
+        server: server.url.as_str().to_owned(),
+        api_key,
+        tailnet: server.tailnet,
+        is_fallback: false,
+    };
     // A new login replaces a damaged file.
     let config = make_current(login, Logins::load(environment).unwrap_or_default(), context)?;
     show_session(&ApiClient::new(config)?, context).await
@@ -110,7 +114,7 @@ pub async fn logout(name: Option<&str>, context: &mut Context<'_, '_>) -> anyhow
     };
     let mut result = "Not logged in";
     if let Some(login) = login.cloned() {
-        logins.remove(&login);
+        logins.log_out(&login);
         logins.save(context.environment)?;
         let api = ApiClient::new(login.configure(ClientConfig { tailnet: None, ..config }));
         let failure = match api {

@@ -37,6 +37,9 @@ fn commands_go_to_the_cluster_of_the_current_login() {
 
     assert!(run("logout").contains("Current login:"));
     assert!(run("users list").contains("dora"));
+    assert!(run("users create frank").contains("Tailnet: default"));
+    run("switch default");
+    assert!(!run("users create gina").contains("Tailnet:"));
     run("logout");
     assert!(!path.exists());
 }
