@@ -110,7 +110,9 @@ pub async fn logout(name: Option<&str>, context: &mut Context<'_, '_>) -> anyhow
     let config = context.client_config()?;
     let login = match name {
         Some(name) => Some(logins.find(name)?),
-        None => logins.select(&config).or_else(|| logins.all().first()),
+        None => logins.select(&config).filter(|login| {
+            config.tailnet.as_deref().is_none_or(|name| name == login.tailnet_name())
+        }),
     };
     let mut result = "Not logged in";
     if let Some(login) = login.cloned() {
@@ -125,6 +127,11 @@ pub async fn logout(name: Option<&str>, context: &mut Context<'_, '_>) -> anyhow
             context.out.note(&format!("warning: the key was not revoked: {error}"));
         }
         result = "Logged out";
+    } else if !logins.all().is_empty() {
+        context.out.note(
+            "warning: you have no login for the selected server and tailnet; to log out of \
+             another one, run `hydrascale logout URL`",
+        );
     }
     context.out.result(result, &Value::object(&[("Result", result)]))?;
     if let Some(current) = logins.all().first() {

@@ -58,3 +58,17 @@ fn a_change_names_its_tailnet_if_the_cluster_has_several() {
     assert_eq!(notes("users create frank -o json"), "");
     assert_eq!(notes("users list"), "");
 }
+
+#[test]
+fn logout_keeps_the_logins_of_other_servers_and_tailnets() {
+    let home = tempfile::tempdir().unwrap();
+    let path = home.path().join("hydrascale/login.json");
+    std::fs::create_dir(path.parent().unwrap()).unwrap();
+    std::fs::write(&path, r#"{"server": "https://a.test", "api_key": "secret"}"#).unwrap();
+    let dir = ("XDG_CONFIG_HOME", home.path().to_str().unwrap());
+    for (address, line) in [("b.test", "logout"), ("a.test", "logout --tailnet acme")] {
+        let variables = environment(&[dir, ("HEADSCALE_CLI_ADDRESS", address)]);
+        let (_, out, err) = call(&variables, &format!("hydrascale {line}"), "");
+        assert!(out == "Not logged in\n" && path.exists(), "{line}: {out}{err}");
+    }
+}
