@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
-use hydrascale_config::{ApiSecret, ClientConfig, Environment};
+use hydrascale_config::{ApiSecret, ClientConfig, Environment, ServerUrl};
 use hydrascale_net::tailnet_path::tailnet_url;
 use hydrascale_state::FIRST_TAILNET_NAME;
 use serde::{Deserialize, Serialize};
@@ -39,6 +39,10 @@ impl StoredLogin {
 
     pub(super) fn tailnet_name(&self) -> &str {
         self.tailnet.as_deref().unwrap_or(FIRST_TAILNET_NAME)
+    }
+
+    fn has_host(&self, host: &str) -> bool {
+        ServerUrl::parse(&self.server).is_ok_and(|url| url.host().eq_ignore_ascii_case(host))
     }
 
     /// An invalid address matches itself, so that commands fail instead of using the local socket.
@@ -150,9 +154,9 @@ impl Logins {
         let mut found = Vec::from_iter(self.0.iter().filter(|login| is_named(&login.url())));
         if found.is_empty() {
             let all = self.0.iter();
-            found.extend(
-                all.filter(|login| login.tailnet_name() == name || is_named(&login.server)),
-            );
+            found.extend(all.filter(|login| {
+                login.tailnet_name() == name || is_named(&login.server) || login.has_host(name)
+            }));
         }
         match found[..] {
             [login] => Ok(login),
@@ -265,6 +269,13 @@ mod tests {
         ] {
             assert_eq!(logins.find(name).ok().map(|login| login.api_key.as_str()), key, "{name}");
         }
+    }
+
+    #[test]
+    fn a_host_matches_without_its_port() {
+        let server = "http://127.0.0.1:8080".to_owned();
+        let logins = Logins(vec![StoredLogin { server, ..login("a", None, "key") }]);
+        assert!(logins.find("127.0.0.1").is_ok());
     }
 
     #[test]
