@@ -192,7 +192,20 @@ impl Logins {
     ) -> anyhow::Result<ClientConfig> {
         let is_set = |name: &&str| environment.variable(name).is_some();
         let is_explicit = file.is_some() || REPLICA_VARIABLES.iter().any(is_set);
-        if config.api_key.is_some() || (is_explicit && config.addresses.is_empty()) {
+        if is_explicit && config.addresses.is_empty() {
+            return Ok(config);
+        }
+        if config.api_key.is_some() {
+            if config.addresses.is_empty()
+                && matches!(config.unix_socket.try_exists(), Ok(false))
+                && let Some(login) = Self::load(environment).unwrap_or_default().0.first()
+            {
+                bail!(
+                    "an API key is set without a server address: set HYDRASCALE_CLI_ADDRESS, or \
+                     unset the key (HYDRASCALE_CLI_API_KEY or cli.api_key) to use your login to {}",
+                    login.url()
+                );
+            }
             return Ok(config);
         }
         let login = Self::load(environment)?.select(&config).cloned();
@@ -279,6 +292,19 @@ mod tests {
     }
 
     #[test]
+    fn another_key_is_not_sent_to_the_server_of_the_login() {
+        let home = tempfile::tempdir().unwrap();
+        let variables = [("HOME".to_owned(), home.path().display().to_string())];
+        let environment = Environment::new(variables, None);
+        four_logins().save(&environment).unwrap();
+        let (mut config, _) = ClientConfig::load(&environment, None).unwrap();
+        config.api_key = Some(ApiSecret::new("other".to_owned()));
+        config.unix_socket = home.path().join("missing.sock");
+        let error = Logins::complete(config, &environment, None).err().unwrap();
+        assert!(error.to_string().contains("set HYDRASCALE_CLI_ADDRESS"), "{error}");
+    }
+
+    #[test]
     fn the_key_is_private_and_goes_only_to_its_server() {
         let home = tempfile::tempdir().unwrap();
         let path = home.path().join(".config/hydrascale/login.json");
@@ -289,7 +315,6 @@ mod tests {
             ("HEADSCALE_CLI_ADDRESS", "b.example,A.example:443", true),
             ("HEADSCALE_CLI_ADDRESS", "b.example", false),
             ("HEADSCALE_CLI_ADDRESS", "http://a.example:443", false),
-            ("HEADSCALE_CLI_API_KEY", "other", false),
             ("HEADSCALE_UNIX_SOCKET", "/run/demo.sock", false),
         ] {
             let variables = [("HOME", home.path().to_str().unwrap()), (name, value)]

@@ -69,7 +69,7 @@ fn make_current(
     logins.set_current(login.clone());
     logins.save(context.environment)?;
     let config = login.configure(context.client_config()?);
-    if context.api_config()? != config {
+    if context.api_config().ok().as_ref() != Some(&config) {
         context.out.note(
             "warning: other commands ignore this login, because the configuration selects \
              another key or replica; see `hydrascale whoami`",
