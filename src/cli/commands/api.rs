@@ -2,7 +2,8 @@
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
-use hydrascale_api_types::{Method, V1};
+use hydrascale_api_types::dry_run::DRY_RUN;
+use hydrascale_api_types::{Method, V1, V2};
 use hyper::HeaderMap;
 use hyper::header::{
     AUTHORIZATION, CONTENT_LENGTH, HOST, HeaderName, HeaderValue, TRANSFER_ENCODING,
@@ -38,6 +39,9 @@ pub struct ApiArgs {
     /// File with the request body, or - for standard input
     #[arg(long, value_name = "FILE")]
     input: Option<String>,
+    /// Show the effects of the request, and change nothing
+    #[arg(long)]
+    dry_run: bool,
 }
 
 /// Sends the request and prints the response body.
@@ -52,7 +56,9 @@ pub async fn run(args: ApiArgs, context: &mut Context<'_, '_>) -> anyhow::Result
         None if method == Method::Get || fields.is_empty() => Vec::new(),
         None => serde_json::to_vec(&Value::Map(std::mem::take(&mut fields)))?,
     };
-    let uri = with_query(args.path, fields)?;
+    let path =
+        if args.dry_run && method != Method::Get { dry_run_path(&args.path)? } else { args.path };
+    let uri = with_query(path, fields)?;
     let headers: HeaderMap = args.header.into_iter().collect();
     if method != Method::Get {
         context.announce_tailnet().await;
@@ -65,6 +71,13 @@ pub async fn run(args: ApiArgs, context: &mut Context<'_, '_>) -> anyhow::Result
         Ok(value) if !context.out.is_text() => context.out.result("", &value),
         Ok(_) | Err(_) => context.out.bytes(&response),
     }
+}
+
+fn dry_run_path(path: &str) -> anyhow::Result<String> {
+    [V1, V2]
+        .into_iter()
+        .find_map(|prefix| path.strip_prefix(prefix).map(|rest| format!("{prefix}{DRY_RUN}{rest}")))
+        .context("--dry-run needs a path below /api/v1 or /api/v2")
 }
 
 fn with_query(mut uri: String, fields: Vec<Field>) -> anyhow::Result<String> {
@@ -89,6 +102,10 @@ fn parse_path(text: &str) -> anyhow::Result<String> {
         "use a path such as /api/v1/node; requests go only to the server that `whoami` shows"
     );
     let relative = text.trim_start_matches('/');
+    ensure!(
+        format!("/{relative}").parse::<hyper::Uri>().is_ok(),
+        "percent-encode special characters (a space is %20), or use -X GET -f KEY=TEXT for a query"
+    );
     Ok(match relative.split('/').next() {
         Some("api") => format!("/{relative}"),
         Some("v1" | "v2") => format!("/api/{relative}"),

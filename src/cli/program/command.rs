@@ -63,7 +63,7 @@ pub enum CommonCommand {
     /// Send an authenticated request to the REST API
     ///
     /// Fields are sent as a JSON object, or in the query with GET or --input. Changes are made
-    /// without a preview or a confirmation.
+    /// without a confirmation.
     #[command(arg_required_else_help = true)]
     Api(ApiArgs),
     /// Manage users, who own nodes

@@ -239,3 +239,10 @@ fn a_terminal_asks_before_a_change_that_an_old_replica_cannot_preview() {
         terminal.expect_result(result);
     }
 }
+
+#[test]
+fn a_raw_request_can_be_previewed() {
+    let replica = start();
+    assert!(script(&replica, "api user -f name=dora --dry-run").contains("fingerprint"));
+    assert!(!script(&replica, "users list").contains("dora"));
+}
