@@ -1,5 +1,7 @@
 //! Lookup of the objects that a command names, and commands with several targets.
 
+use std::collections::BTreeSet;
+
 use anyhow::{anyhow, bail};
 
 use crate::client::ClientError;
@@ -87,11 +89,20 @@ pub(crate) fn is_key(masked: &str, text: &str) -> bool {
 pub(crate) trait Target {
     /// Names the object in an error, without revealing a secret.
     fn error_label(&self) -> String;
+
+    /// Returns a value that is unique to the object. It is never printed.
+    fn identity(&self) -> String {
+        self.error_label()
+    }
 }
 
 impl Target for String {
     fn error_label(&self) -> String {
         if may_be_secret(self) { "name not shown".to_owned() } else { self.clone() }
+    }
+
+    fn identity(&self) -> String {
+        self.clone()
     }
 }
 
@@ -102,13 +113,15 @@ impl Target for (u64, String) {
     }
 }
 
-/// Runs a command for each target in order, and stops at the first error. After a dry run or a
+/// Runs a command once per target, in order, and stops at the first error. After a dry run or a
 /// declined question, it continues with the next target.
 pub(crate) async fn for_each<'a, 'b, T: Target>(
-    targets: Vec<T>,
+    mut targets: Vec<T>,
     context: &mut Context<'a, 'b>,
     run: impl AsyncFn(T, &mut Context<'a, 'b>) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
+    let mut seen = BTreeSet::new();
+    targets.retain(|target| seen.insert(target.identity()));
     let count = targets.len();
     if count > 1 && context.is_dry_run() {
         context.out.hint("Each target is previewed separately. The combined effect may be larger.");

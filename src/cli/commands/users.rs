@@ -169,6 +169,10 @@ impl Target for UserJson {
     fn error_label(&self) -> String {
         label(self)
     }
+
+    fn identity(&self) -> String {
+        self.id.to_string()
+    }
 }
 
 /// Runs a command of this group.
@@ -353,14 +357,11 @@ pub(super) fn label(user: &UserJson) -> String {
     name.cloned().unwrap_or_else(|| user.id.to_string())
 }
 
-/// Returns each user once. All names are looked up first, so that a typo changes nothing.
+/// Looks up all names first, so that a typo changes nothing.
 async fn find_all(api: &ApiClient, texts: &[String]) -> anyhow::Result<Vec<UserJson>> {
     let mut users: Vec<UserJson> = Vec::new();
     for text in texts {
-        let user = find_any(api, text).await?;
-        if users.iter().all(|other| other.id != user.id) {
-            users.push(user);
-        }
+        users.push(find_any(api, text).await?);
     }
     Ok(users)
 }

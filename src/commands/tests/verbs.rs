@@ -170,3 +170,11 @@ fn each_target_gets_its_own_preview_and_question() {
     assert_eq!(err, "Delete node laptop? [y/n] Delete node phone? [y/n] ");
     assert_eq!(out, "Node not deleted\n\nDeleted node phone\n");
 }
+
+#[test]
+fn a_key_that_is_named_twice_is_deleted_once() {
+    let replica = start();
+    run(&replica, "apikeys new ci").unwrap();
+    let text = run(&replica, "apikeys delete ci ci").unwrap();
+    assert_eq!(text.matches("Deleted API key").count(), 1, "{text}");
+}
