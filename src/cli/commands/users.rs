@@ -6,6 +6,7 @@ mod show;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
+use hydrascale_api_types::nodes::LIST_NODES;
 use hydrascale_api_types::users::{
     CREATE_USER, CreateRequest, DELETE_USER, LIST_USERS, RENAME_USER, RESTORE_USER, SET_USER_ROLE,
     SUSPEND_USER, UserResponse,
@@ -13,9 +14,10 @@ use hydrascale_api_types::users::{
 use hydrascale_api_types::{Endpoint, NoBody, UserJson};
 
 use super::groups::{self, GROUPS};
+use super::nodes::if_allowed;
 use super::undo::{RestoreArgs, deleted};
 use crate::args::{Spelling, parse_group};
-use crate::client::ApiClient;
+use crate::client::{ApiClient, ClientError};
 use crate::context::Context;
 use crate::table::{Table, or_empty};
 use crate::targets::{Target, for_each};
@@ -23,6 +25,9 @@ use crate::time;
 
 pub use self::link::LinkArgs;
 pub use self::offboard::OffboardArgs;
+
+const OWNS_NODES_REMEDY: &str = "transfer the user's nodes with `nodes move`, delete them with `nodes delete`, or see \
+     `users offboard`";
 
 /// The `users` commands.
 #[derive(Debug, Subcommand)]
@@ -194,6 +199,9 @@ pub async fn run(
         UsersCommand::Rename(args) => rename(args, context).await,
         UsersCommand::Delete(args) => {
             let users = args.find(context.api()?).await?;
+            if users.len() > 1 {
+                check_no_nodes(context.api()?, &users).await?;
+            }
             for_each(users, context, async |user, context| delete(&user, context).await).await
         }
         UsersCommand::Deleted => deleted::list_users(context).await,
@@ -329,6 +337,24 @@ async fn rename(args: RenameArgs, context: &mut Context<'_, '_>) -> anyhow::Resu
     context.out.result(&sentence, &renamed.user)
 }
 
+/// Fails if one of the users owns a node, so that the command does not stop halfway.
+async fn check_no_nodes(api: &ApiClient, users: &[UserJson]) -> anyhow::Result<()> {
+    let listed = if_allowed(api, LIST_NODES.call([])).await?;
+    for node in listed.into_iter().flat_map(|response| response.nodes) {
+        if let Some(owner) = &node.user
+            && node.tags.is_empty()
+            && users.iter().any(|user| user.id == owner.id)
+        {
+            bail!(
+                "no users were deleted, because {} owns node {}: {OWNS_NODES_REMEDY}",
+                label(owner),
+                node.given_name
+            );
+        }
+    }
+    Ok(())
+}
+
 async fn delete(user: &UserJson, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let name = label(user);
     let question = context.wording(
@@ -344,7 +370,12 @@ async fn delete(user: &UserJson, context: &mut Context<'_, '_>) -> anyhow::Resul
     if !context.confirm(&question, "User not destroyed")? {
         return Ok(());
     }
-    let answer = context.api()?.call(DELETE_USER.call([&user.id])).await?;
+    let answer = match context.api()?.call(DELETE_USER.call([&user.id])).await {
+        Err(ClientError::Refused(reason)) if reason.contains("user not empty") => {
+            bail!("{reason}; {OWNS_NODES_REMEDY}")
+        }
+        result => result?,
+    };
     context.warn(&answer.warnings);
     let sentence = context.wording(format!("Deleted user {name}"), "User destroyed");
     context.out.result(&sentence, &answer)?;

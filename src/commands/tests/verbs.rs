@@ -156,8 +156,18 @@ fn a_description_does_not_select_the_key_of_another_user() {
 
 #[test]
 fn an_error_says_at_which_target_the_command_stopped() {
-    let error = run(&start(), "users delete frank alice").unwrap_err();
-    assert!(error.contains("stopped at target 2 of 2 (alice)"), "{error}");
+    let error = run(&start(), "nodes show laptop phoen").unwrap_err();
+    assert!(error.contains("stopped at target 2 of 2 (phoen)"), "{error}");
+}
+
+#[test]
+fn no_user_is_deleted_if_one_of_them_owns_a_node() {
+    let replica = start();
+    for line in ["users delete frank alice", "users delete alice --dry-run"] {
+        let error = run(&replica, line).unwrap_err();
+        assert!(error.contains("`nodes move`"), "{error}");
+    }
+    run(&replica, "users show frank").unwrap();
 }
 
 #[test]
