@@ -53,11 +53,11 @@ pub enum NodesCommand {
     /// Show the details of nodes; without a node, the same as `list`
     Show {
         /// Names, addresses or IDs of the nodes
-        #[arg(conflicts_with_all = ["user", "namespace", "waiting", "columns", "wide", "tags", "Filter"])]
+        #[arg(conflicts_with_all = ["user", "namespace", "waiting", "columns", "tags", "Filter"])]
         node: Vec<String>,
         /// The node, as an alternative to the argument
         #[arg(short, long, alias = "node", value_name = "NODE")]
-        #[arg(conflicts_with_all = ["node", "user", "namespace", "waiting", "columns", "wide", "tags", "Filter"])]
+        #[arg(conflicts_with_all = ["node", "user", "namespace", "waiting", "columns", "tags", "Filter"])]
         identifier: Option<String>,
         /// Arguments of the list.
         #[command(flatten)]

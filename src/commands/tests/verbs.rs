@@ -111,6 +111,7 @@ fn guessed_commands_work_as_typed() {
     for (line, expected) in [
         ("users show alice", "group:eng"),
         ("user get alice", "laptop"),
+        ("nodes show laptop --wide", "alice"),
         ("users set-role bob admin", "admin"),
         ("users list --group leads", "bob"),
         ("access grant bob prod --duration 30m --reason on-call", "group:prod"),
