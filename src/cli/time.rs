@@ -27,9 +27,14 @@ pub(super) fn parse_duration_or_nanos(text: &str) -> Result<Duration, DurationEr
 /// Parses RFC 3339, or a date with an optional time of day in UTC, as tables print it.
 fn parse_date(text: &str) -> anyhow::Result<Timestamp> {
     let text = text.trim().replacen(' ', "T", 1);
+    let with_seconds = text
+        .split_at_checked("2027-01-31T09:30".len())
+        .map(|(minute, zone)| format!("{minute}:00{zone}"));
     ["", "Z", ":00Z", "T00:00:00Z"]
         .into_iter()
-        .find_map(|omitted| format!("{text}{omitted}").parse::<Timestamp>().ok())
+        .map(|omitted| format!("{text}{omitted}"))
+        .chain(with_seconds)
+        .find_map(|complete| complete.parse::<Timestamp>().ok())
         .context(
             "use a duration such as 30d, a date such as 2027-01-31, or a time such as \
              2027-01-31T09:30:00Z",
@@ -144,6 +149,7 @@ mod tests {
             ("2026-12-29", "2026-12-29 00:00:00"),
             ("2026-12-29 09:30", "2026-12-29 09:30:00"),
             ("2026-12-29 09:30:15", "2026-12-29 09:30:15"),
+            ("2026-12-29T09:30+02:00", "2026-12-29 07:30:00"),
             ("2026-12-29T09:30:00+01:00", "2026-12-29 08:30:00"),
         ] {
             assert_eq!(format(parse_past(text).unwrap()), expected);
