@@ -184,6 +184,15 @@ async fn a_role_is_set_and_shown_only_where_it_is_more_than_a_members() {
 }
 
 #[tokio::test]
+async fn explaining_a_tag_without_a_policy_says_that_there_is_none() {
+    let mut tailnet = TestTailnet::new().await;
+    tailnet.node("alice", "laptop", &[]).await;
+    let (_, problem) =
+        tailnet.call("GET", "/policy/explain?src=laptop&dst=tag:prod:443", None).await;
+    assert!(problem.to_string().contains("there is no policy yet"), "{problem}");
+}
+
+#[tokio::test]
 async fn a_connection_is_explained_by_the_policy_in_force() {
     let mut tailnet = TestTailnet::new().await;
     tailnet.node("alice", "laptop", &[]).await;

@@ -162,7 +162,7 @@ pub struct ExpireArgs {
     #[command(flatten)]
     nodes: NodesArgs,
     /// When the key expires, such as 30d or 2027-01-31 (UTC) [default: now]
-    #[arg(short, long, value_name = "TIME", value_parser = time::parse_future)]
+    #[arg(short, long, value_name = "TIME", value_parser = parse_expiry)]
     expiry: Option<Timestamp>,
     /// Disable key expiry; overrides --expiry
     #[arg(short, long)]
@@ -170,6 +170,11 @@ pub struct ExpireArgs {
     /// Re-enable key expiry; the key then expires after the tailnet's key lifetime
     #[arg(long, conflicts_with_all = ["expiry", "disable"])]
     enable: bool,
+}
+
+fn parse_expiry(text: &str) -> anyhow::Result<Timestamp> {
+    ensure!(text != "never", "use --disable to turn off key expiry");
+    time::parse_future(text)
 }
 
 /// Runs a command of this group.

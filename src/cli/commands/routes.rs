@@ -163,7 +163,13 @@ async fn select<'a, 'b>(
     for text in wanted {
         let prefix = text.parse::<IpNet>().ok();
         let found = routes.iter().find(|route| route.node.id == id && Some(route.prefix) == prefix);
-        let unknown = || format!("node {node} does not advertise {text}: see `routes list {node}`");
+        let unknown = || match prefix.is_some_and(is_exit) {
+            true => format!(
+                "node {node} does not advertise an exit node: run \
+                 `tailscale set --advertise-exit-node` on it"
+            ),
+            false => format!("node {node} does not advertise {text}: see `routes list {node}`"),
+        };
         selected.push(found.with_context(unknown)?);
     }
     Ok(selected)
@@ -171,6 +177,18 @@ async fn select<'a, 'b>(
 
 fn find<'a, 'b>(routes: &'a [Route<'b>], id: &str) -> anyhow::Result<&'a Route<'b>> {
     routes.iter().find(|route| route.id == id).with_context(|| {
+        let choices: BTreeSet<String> = routes
+            .iter()
+            .filter(|route| route.node.given_name == id)
+            .map(|route| match is_exit(route.prefix) {
+                true => "--exit-node".to_owned(),
+                false => route.prefix.to_string(),
+            })
+            .collect();
+        if !choices.is_empty() {
+            let list = Vec::from_iter(choices).join(" ");
+            return format!("no route given for node {id}: add one or more of {list}");
+        }
         format!(
             "there is no route {id:?}: name a node and a prefix, or use an ID from \
              `routes list --wide`; IDs from headscale are not valid here"

@@ -62,3 +62,16 @@ fn audit_records_of_creations_show_names() {
         assert!(log.contains(name), "{log}");
     }
 }
+
+#[test]
+fn refusals_say_what_to_do_instead() {
+    let replica = start();
+    for (line, remedy) in [
+        ("nodes expire router -e never", "use --disable"),
+        ("routes approve router", "--exit-node 10.1.0.0/16"),
+        ("routes approve web-1 --exit-node", "tailscale set --advertise-exit-node"),
+    ] {
+        let error = run(&replica, line).unwrap_err();
+        assert!(error.contains(remedy), "{error}");
+    }
+}

@@ -45,7 +45,8 @@ fn a_deleted_node_is_reported_as_stolen_by_its_name_unless_another_node_has_it()
     run(&replica, "nodes delete phone --stolen", "y\n").unwrap();
     assert!(run(&replica, "nodes restore phone", "y\n").unwrap_err().contains("no deleted node"));
     run(&replica, "nodes rename desk laptop", "").unwrap();
-    assert!(run(&replica, "nodes delete laptop --stolen", "y\n").unwrap_err().contains("[1, 3]"));
+    let error = run(&replica, "nodes delete laptop --stolen", "y\n").unwrap_err();
+    assert!(error.contains("current node 3 and deleted node 1"), "{error}");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 use hydrascale_api_types::NoBody;
 use hydrascale_api_types::policy::ExplainResponse;
-use hydrascale_policy::explain::{ExplainError, Question};
+use hydrascale_policy::explain::{ExplainError, ExplainErrorReason, Question};
 use hydrascale_state::rights::{Area, Rights};
 
 use crate::blocking::run_blocking;
@@ -20,11 +20,22 @@ pub(super) async fn explain(call: Call, _: Path<0>, _: NoBody) -> ApiResult<Expl
     let now = call.now();
     // Evaluating all rules may take longer than other requests should wait.
     let explain = move || hydrascale_netmap::explain::explain(&input, &config, &question, now);
-    let mut explanation = run_blocking(explain).await??;
+    let mut explanation = run_blocking(explain).await?.map_err(|error| refusal(&call, error))?;
     if !call.caller().rights().covers(Rights::read(Area::Posture)) {
         explanation.hide_posture_values();
     }
     Ok(ExplainResponse(explanation))
+}
+
+fn refusal(call: &Call, error: ExplainError) -> ApiError {
+    if let ExplainErrorReason::NotInPolicy(name) = &error.reason
+        && call.state().policy().is_none()
+    {
+        let detail =
+            format!("{name:?} is not defined, because there is no policy yet: run `policy edit`");
+        return ApiError::bad_request(detail).at(format!("query.{}", error.part.name()));
+    }
+    error.into()
 }
 
 impl From<ExplainError> for ApiError {

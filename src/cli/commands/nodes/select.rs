@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use hydrascale_api_types::NodeJson;
 use hydrascale_api_types::nodes::{GET_NODE, LIST_NODES};
@@ -96,12 +96,18 @@ pub(super) async fn find_id_with_deleted(api: &ApiClient, text: &str) -> anyhow:
     if let Ok(id) = text.parse() {
         return Ok(id);
     }
-    let mut ids = node_ids(&api.call(LIST_DELETED_NODES.call([])).await?.nodes, text);
+    let ids = node_ids(&api.call(LIST_DELETED_NODES.call([])).await?.nodes, text);
     if ids.is_empty() {
         return find_id(api, text).await;
     }
     let current = api.call(LIST_NODES.call([]).query("name", text)).await?.nodes;
-    ids.extend(current.iter().map(|node| node.id));
+    if let (Some(node), Some(deleted)) = (current.first(), ids.first()) {
+        bail!(
+            "{text:?} matches both current node {} and deleted node {deleted}: use an ID from \
+             `nodes list` or `nodes deleted`",
+            node.id
+        );
+    }
     only_id("node", text, &ids)
 }
 

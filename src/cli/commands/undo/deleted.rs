@@ -120,9 +120,9 @@ pub(crate) fn only_id(kind: &str, text: &str, found: &[u64]) -> anyhow::Result<u
         (Err(_), []) => {
             bail!("there is no deleted {kind} {text:?} to restore: see `{kind}s deleted`")
         }
-        (Err(_), ids) => bail!(
-            "{text:?} can be any of the {kind}s {ids:?}: use an id, and see `{kind}s deleted`"
-        ),
+        (Err(_), ids) => {
+            bail!("{text:?} matches the deleted {kind}s {ids:?}: use an ID from `{kind}s deleted`")
+        }
     }
 }
 
