@@ -144,6 +144,7 @@ fn verify_file(path: &Path, verifier: &mut Verifier) -> anyhow::Result<()> {
 
 async fn list(args: ListArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let has_object = args.object.as_ref().is_some_and(|object| !object.is_empty());
+    let is_reversed = args.since.zip(args.until).is_some_and(|(since, until)| since > until);
     let RecordsResponse { records, next, object } = context.api()?.call(build_call(args)).await?;
     anyhow::ensure!(
         !has_object || object.is_some(),
@@ -173,6 +174,10 @@ async fn list(args: ListArgs, context: &mut Context<'_, '_>) -> anyhow::Result<(
     context.out.list(&table, &records)?;
     if let Some(next) = next {
         context.out.note(&format!("There are older records: add --before {next}"));
+    } else if is_reversed {
+        context.out.hint("No records match, because --since is later than --until.");
+    } else if records.is_empty() {
+        context.out.hint("No records match.");
     }
     Ok(())
 }

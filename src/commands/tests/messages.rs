@@ -75,3 +75,15 @@ fn refusals_say_what_to_do_instead() {
         assert!(error.contains(remedy), "{error}");
     }
 }
+
+#[test]
+fn an_empty_audit_list_is_explained() {
+    let replica = start();
+    for (filter, hint) in
+        [("--actor typo", "No records match."), ("--since 1h --until 2h", "--since is later")]
+    {
+        let (code, _, err) =
+            call(&replica.environment, &format!("hydrascale audit list {filter}"), "");
+        assert!(code == 0 && err.contains(hint), "{err}");
+    }
+}
