@@ -87,3 +87,11 @@ fn an_empty_audit_list_is_explained() {
         assert!(code == 0 && err.contains(hint), "{err}");
     }
 }
+
+#[test]
+fn the_built_in_resolver_as_a_name_server_gets_a_warning() {
+    let replica = start();
+    let (code, _, err) =
+        call(&replica.environment, "hydrascale dns set nameservers 100.100.100.100", "");
+    assert!(code == 0 && err.contains("built-in resolver"), "{err}");
+}

@@ -16,6 +16,9 @@ use crate::client::{ApiClient, ClientError};
 use crate::context::Context;
 use crate::table::{Table, on_or_off};
 
+/// Addresses of the resolver that is built into each client.
+const CLIENT_RESOLVER: [&str; 2] = ["100.100.100.100", "fd7a:115c:a1e0::53"];
+
 /// The `dns set` commands.
 #[derive(Debug, Subcommand)]
 pub enum SetCommand {
@@ -115,6 +118,14 @@ pub(super) async fn set(command: SetCommand, context: &mut Context<'_, '_>) -> a
         }
     }
     let dns = get(api).await?;
+    for Resolver { address, .. } in &dns.nameservers {
+        if CLIENT_RESOLVER.contains(&address.as_str()) {
+            context.warn(&[format!(
+                "{address} is each client's built-in resolver, so it cannot be an upstream name \
+                 server; choose another with `dns set nameservers`"
+            )]);
+        }
+    }
     context.out.result("DNS settings updated", &dns)
 }
 
