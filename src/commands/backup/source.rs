@@ -1,5 +1,7 @@
 //! Resolves the argument that names a backup: a file, standard input, a directory or a URL.
 
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
@@ -8,7 +10,7 @@ use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
 use hydrascale_backups::{Backup, Error, Location, Name};
 use hydrascale_cli::{Context, Progress};
-use hydrascale_cluster::backup::{Contents, check};
+use hydrascale_cluster::backup::check;
 use hydrascale_config::BucketConfig;
 use hydrascale_raft::BackupInfo;
 use hydrascale_runtime::chain;
@@ -41,6 +43,9 @@ impl Source {
             (location, backup)
         } else if is_url(path) || path.is_dir() {
             let location = open_location(path, context)?;
+            if path.is_dir() && location.list().await.is_ok_and(|names| names.is_empty()) {
+                return Box::pin(newest_manual_backup(path, context)).await;
+            }
             let backup = newest(&location, context).await?;
             if let Some(file) = Box::pin(newer_manual_backup(path, &backup, context)).await? {
                 return Ok(file);
@@ -193,21 +198,47 @@ async fn newer_manual_backup(
     scheduled: &Backup,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<Option<Source>> {
-    for path in manual_backups_after(dir, &scheduled.contents) {
+    let older = &scheduled.contents;
+    let mut files = manual_backups(dir);
+    files.retain(|(info, _)| info.cluster_id == older.cluster_id && info.index > older.index);
+    let Some((source, note)) = first_good(files, context).await? else { return Ok(None) };
+    ensure!(
+        !scheduled.name.is_encrypted(),
+        "{} is newer than {}, but is not encrypted and cannot be authenticated; repeat the \
+         command with the file that you trust",
+        source.name(),
+        scheduled.name,
+    );
+    context.out.note(&note);
+    Ok(Some(source))
+}
+
+/// Returns the newest good file in a directory without scheduled backups.
+async fn newest_manual_backup(dir: &Path, context: &mut Context<'_, '_>) -> anyhow::Result<Source> {
+    let files = manual_backups(dir);
+    let clusters = BTreeSet::from_iter(files.iter().map(|(info, _)| &info.cluster_id)).len();
+    ensure!(clusters <= 1, "{} has backups of {clusters} clusters; specify a file", dir.display());
+    let Some((source, note)) = first_good(files, context).await? else {
+        bail!("{} has no usable backup; check the location, or specify a file", dir.display());
+    };
+    context.out.note(&note);
+    Ok(source)
+}
+
+/// Returns the first valid file, and a note that describes it.
+async fn first_good(
+    files: Vec<(BackupInfo, PathBuf)>,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<Option<(Source, String)>> {
+    for (_, path) in files {
         let source = Source::File(path);
         let name = source.name();
         let checked = source.read("checking", context.out.progress(), |input| check(input)).await?;
         match checked {
             Ok(contents) => {
-                ensure!(
-                    !scheduled.name.is_encrypted(),
-                    "{name} is newer than {}, but is not encrypted and cannot be authenticated; \
-                     repeat the command with the file that you trust",
-                    scheduled.name,
-                );
                 let taken = contents.taken_at.unwrap_or(contents.changed_at);
-                context.out.note(&format!("using {name} (taken {taken}; {})", summary(&contents)));
-                return Ok(Some(source));
+                let note = format!("using {name} (taken {taken}; {})", summary(&contents));
+                return Ok(Some((source, note)));
             }
             Err(error) => context.out.note(&format!("warning: skipped {name}: {}", chain(&error))),
         }
@@ -215,8 +246,8 @@ async fn newer_manual_backup(
     Ok(None)
 }
 
-/// Lists the files whose headers show a later state of the same cluster, the newest first.
-fn manual_backups_after(dir: &Path, older: &Contents) -> Vec<PathBuf> {
+/// Lists the files from `backup create` with their headers, the newest first.
+fn manual_backups(dir: &Path) -> Vec<(BackupInfo, PathBuf)> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
         let path = entry.path();
@@ -224,12 +255,10 @@ fn manual_backups_after(dir: &Path, older: &Contents) -> Vec<PathBuf> {
             && Name::parse(&entry.file_name().to_string_lossy()).is_none()
             && let Ok(file) = File::open(&path)
             && let Ok(info) = BackupInfo::read(BufReader::new(file))
-            && info.cluster_id == older.cluster_id
-            && info.index > older.index
         {
-            found.push((info.index, path));
+            found.push((info, path));
         }
     }
-    found.sort();
-    found.into_iter().rev().map(|(_, path)| path).collect()
+    found.sort_by_key(|(info, path)| Reverse((info.index, path.clone())));
+    found
 }

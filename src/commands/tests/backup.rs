@@ -212,6 +212,15 @@ fn a_backup_without_a_file_name_is_named_after_the_time() {
 }
 
 #[test]
+fn a_directory_with_only_manual_backups_is_verified() {
+    let dir = TempDir::new().unwrap();
+    fs::write(dir.path().join("1.bak"), include_bytes!("testdata/releases/0.1.0/backup")).unwrap();
+    let location = dir.path().display().to_string();
+    let (code, out, err) = call_apart(dir.path(), &["backup", "verify", &location]);
+    assert!(code == 0 && out.contains("1.bak: valid backup"), "{out}{err}");
+}
+
+#[test]
 fn an_empty_list_explains_that_manual_backups_are_not_shown() {
     let dir = TempDir::new().unwrap();
     fs::write(dir.path().join("1.bak"), include_bytes!("testdata/releases/0.1.0/backup")).unwrap();
