@@ -133,7 +133,7 @@ impl ApiState {
                 route.action
             ))),
             None => Err(ApiError::not_found(format!(
-                "an additional tailnet has no permission for {}: ask an operator of the server",
+                "{} is only available to the server's operators: ask one of them",
                 route.action
             ))),
         }

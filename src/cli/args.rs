@@ -14,8 +14,8 @@ pub struct GlobalArgs {
     /// ~/.hydrascale, ~/.headscale and .]
     #[arg(short, long, global = true, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Output format: json, json-line or yaml, in the form of the headscale version that
-    /// cli.output_form names [default: text and tables]
+    /// Output format: json, json-line or yaml; the cli.output_form setting selects the
+    /// schema [default: text and tables]
     #[arg(short, long, global = true, value_name = "FORMAT", value_parser = parse_format)]
     pub(super) output: Option<String>,
     /// Tailnet to which the command applies; `tailnets --help` describes it

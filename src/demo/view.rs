@@ -34,10 +34,12 @@ Connect this host (the key is valid for 24 hours and for any number of devices):
 
     tailscale up --login-server {server_url} --auth-key {key}
 
-Open the console. The link signs in once, and is valid for an hour.
-The command prints a new link:
+Open the console (the link works once and expires in an hour):
 
     {link}
+
+To get a new link, run:
+
     {console}
 
 Run a command against the cluster, for example to list the nodes:
@@ -95,7 +97,7 @@ async fn render(demo: &mut Demo) -> String {
     let nodes = demo.query(&["nodes", "list"]).await.unwrap_or(Value::Null);
     let mut table = Table::new();
     table.load_style(presets::UTF8_HORIZONTAL_ONLY);
-    table.set_header(["replica", "id", "process", "role", "map streams", "log"]);
+    table.set_header(["replica", "id", "process", "role", "devices", "log"]);
     for replica in &mut demo.replicas {
         let pid = replica.pid();
         let process = pid.map_or_else(|| "stopped".to_owned(), |pid| format!("pid {pid}"));

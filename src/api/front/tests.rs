@@ -280,7 +280,7 @@ async fn an_additional_tailnet_does_not_get_the_error_of_an_old_server() {
     let world = World::new().await;
     let key = world.key("acme", &["all"]).await;
     let (_, text) = world.send(&key, "DELETE /api/v1/oidc/provider", &json!({})).await;
-    assert!(text.contains("has no permission for oidc_provider.remove"), "{text}");
+    assert!(text.contains("oidc_provider.remove is only available"), "{text}");
 }
 
 #[tokio::test]

@@ -125,7 +125,7 @@ pub enum NodesCommand {
     /// Lists the nodes, and asks before it deletes them. A connected node is never deleted. The
     /// setting node.prune_after does this automatically.
     Prune(PruneArgs),
-    /// Add, remove or replace tags; tags that follow the node names are added
+    /// Add, remove or replace tags; for example, `nodes tag web tag:prod` adds a tag
     #[command(visible_aliases = ["tags", "t"])]
     Tag(TagArgs),
     /// Approve nodes that are waiting for device approval
@@ -133,7 +133,7 @@ pub enum NodesCommand {
     /// Choose whether new nodes need an administrator's approval
     #[command(subcommand)]
     Approval(ApprovalCommand),
-    /// Change the approved routes; prefixes that follow the node names are added
+    /// Add, remove or replace the approved routes of nodes
     ApproveRoutes(RoutesArgs),
     /// Manage the attributes that a node gets in addition to the policy's nodeAttrs
     #[command(subcommand)]

@@ -39,7 +39,7 @@ pub enum TailnetsCommand {
     },
     /// Change the quotas or the settings of a tailnet
     Set(SetArgs),
-    /// Choose who can sign in to a tailnet by single sign-on
+    /// Choose who can sign in to a tailnet with single sign-on
     #[command(subcommand)]
     Sso(SsoCommand),
     /// Revoke the access of all nodes and credentials of a tailnet, until `tailnets restore`

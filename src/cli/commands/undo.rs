@@ -78,13 +78,14 @@ async fn revert<Q: Serialize>(
     }
     let result = context.api()?.waiting_longer(UNDO_TIME).send(call, &body(skip_conflicts)).await?;
     context.out.set_form(OutputForm::RestApi);
-    context
-        .out
-        .result(&describe(&result, ["Restored nodes", "Reverted", "Skipped conflicts"]), &result)
+    context.out.result(
+        &describe(&result, ["Restored nodes", "Applied changes", "Skipped conflicts"]),
+        &result,
+    )
 }
 
 fn describe_plan(plan: &UndoResponse) -> String {
-    describe(plan, ["Nodes to restore", "Changes to revert", "Conflicts"])
+    describe(plan, ["Nodes to restore", "Planned changes", "Conflicts"])
 }
 
 /// Lists all parts of an undo below these titles.

@@ -46,7 +46,7 @@ pub enum CommonCommand {
     Health,
     /// Show an overview of nodes, pending approvals and cluster health
     Status,
-    /// Log in by single sign-on
+    /// Log in with single sign-on
     Login(LoginArgs),
     /// Log out, and revoke the key of the login
     Logout {

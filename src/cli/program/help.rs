@@ -99,7 +99,7 @@ pub const GROUPS: [(&str, &[&str]); 6] = [
     ),
     ("Servers", &["setup", "serve", "ingress", "stun", "demo"]),
     (
-        "This program",
+        "Login and tools",
         &["login", "switch", "logout", "whoami", "api", "generate", "completion", "version"],
     ),
 ];

@@ -50,7 +50,7 @@ pub(super) fn profile_warning(
     let (cause, advice) = if policy.has_group_or_tag(target) || has_tag() {
         return None;
     } else if target.starts_with("tag:") {
-        ("no node has this tag", "add it to tagOwners in the policy")
+        ("the tag is not defined", "add it to tagOwners in the policy")
     } else if target.contains('@') {
         ("no user has this group from an identity provider", "check the name")
     } else {

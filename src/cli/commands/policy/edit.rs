@@ -120,7 +120,8 @@ impl Draft {
         if let Some(newest) = stored.first().filter(|newest| newest.etag != self.etag) {
             self.newer_etag = Some(newest.etag.clone());
             bail!(
-                "{} changed the policy while you were editing: merge that change into your file",
+                "the policy changed while you were editing (author: {}): merge that change into \
+                 your file",
                 newest.author
             );
         }

@@ -89,7 +89,8 @@ async fn set(args: SetArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()>
     }
     let answer = context.api()?.send(SET_TAILNET_PROVIDER.call([&name, &provider]), &rules).await?;
     let url = &answer.tailnet.url;
-    let mut text = format!("Sign-in at {url} by {}", describe(&provider, &rules));
+    let mut text =
+        format!("Enabled sign-in at {url} with provider {}", describe(&provider, &rules));
     if let Some(token) = &answer.scim_token {
         text += &format!("\nSCIM URL:   {url}/scim/v2\nSCIM token: {token}");
     }
@@ -106,7 +107,10 @@ pub(super) fn describe(provider: &str, rules: &ProviderRules) -> String {
     let lists = all_lists.into_iter().filter(|(_, list)| !list.is_empty());
     let mut parts = Vec::from_iter(lists.map(|(name, list)| format!("{name} {}", list.join(", "))));
     parts.extend(
-        rules.roles.iter().map(|(role, groups)| format!("{role} for {}", groups.join(", "))),
+        rules
+            .roles
+            .iter()
+            .map(|(role, groups)| format!("role {role} for members of {}", groups.join(", "))),
     );
     parts.extend(rules.scim.then(|| "SCIM".to_owned()));
     format!("{provider}: {}", parts.join("; "))
