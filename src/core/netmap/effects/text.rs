@@ -98,7 +98,7 @@ impl Reader<'_> {
                 ("other_hosts", format!("gets a new primary router ({})", self.node_name(id)))
             }
             HostEvent::OtherHosts => {
-                ("other_hosts", format!("is served by {new} instead of {old}"))
+                ("other_hosts", format!("is now served by {new} (previously {old})"))
             }
         };
         let text = format!("{subject} {what}");
