@@ -86,7 +86,8 @@ impl Credential {
         unauthorized(if self.0.kind() == SecretKind::OauthToken {
             "the OAuth token is not valid or has expired: request a new one"
         } else {
-            "the API key is not valid: create one with `apikeys create` on a replica"
+            "the API key is not valid: check that it belongs to this server and tailnet, or create \
+             one with `apikeys create` on a replica"
         })
     }
 }

@@ -276,6 +276,15 @@ async fn a_scope_without_effect_in_an_additional_tailnet_gets_a_warning() {
 }
 
 #[tokio::test]
+async fn an_additional_tailnet_is_told_why_it_cannot_have_an_operator_scope() {
+    let world = World::new().await;
+    let key = world.key("acme", &["all"]).await;
+    let body = json!({ "scopes": ["tailnets"], "lifetimeMs": 60_000 });
+    let (status, text) = world.send(&key, "POST /api/v1/apikey", &body).await;
+    assert!(status == 403 && text.contains("a key from the default tailnet"), "{text}");
+}
+
+#[tokio::test]
 async fn an_additional_tailnet_does_not_get_the_error_of_an_old_server() {
     let world = World::new().await;
     let key = world.key("acme", &["all"]).await;

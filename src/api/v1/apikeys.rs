@@ -19,7 +19,7 @@ use crate::body::{checked_text, parse_id};
 use crate::call::Call;
 use crate::caller::Caller;
 use crate::credential::new_secret;
-use crate::error::{ApiError, ApiResult};
+use crate::error::{ApiError, ApiResult, ErrorKind};
 use crate::expiry::expiry;
 use crate::routes::{Path, Routes};
 
@@ -88,6 +88,7 @@ async fn issue(
     if !scopes.is_empty() {
         call.extend_target(&format!("scopes [{}]", scopes.join(" ")));
     }
+    let unusable = scope_warnings(state, &scopes).pop();
     let expiration = expiry(call.now(), body.expiration, body.lifetime_ms)?;
     let op = Op::CreateApiKey(CreateApiKey {
         prefix: secret.prefix().to_owned(),
@@ -99,7 +100,13 @@ async fn issue(
         creator: call.caller().name.clone(),
         is_link,
     });
-    call.propose(op).await?;
+    call.propose(op).await.map_err(ApiError::from).map_err(|error| match unusable {
+        // The usual remedy, to run the command on a replica, would create a useless key.
+        Some(reason) if error.kind() == ErrorKind::Forbidden => {
+            ApiError::new(ErrorKind::Forbidden, reason)
+        }
+        Some(_) | None => error,
+    })?;
     Ok(secret.expose().to_string())
 }
 
