@@ -175,6 +175,10 @@ impl Caller {
             Some(_) if !Rights::ALL.covers(needed) => {
                 format!("no login has it, whatever the role; {}", role_remedy(needed))
             }
+            // A member's change often fails at a lookup, whose roles cannot all make the change.
+            Some(user) if user.role == UserRole::Member => {
+                "your role is member; ask an administrator".to_owned()
+            }
             Some(user) if !Rights::of_user(user).covers(needed) => {
                 format!("your role is {}; {}", role_name(user.role), role_remedy(needed))
             }
