@@ -55,6 +55,11 @@ struct ClusterHealth {
 pub async fn run(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let status = Status::fetch(context.api()?).await?;
     context.out.result(&status.render(), &status)?;
+    if status.nodes.is_none() {
+        context.out.hint(
+            "This overview shows only what you have permission to read (see `hydrascale whoami`).",
+        );
+    }
     ensure!(
         status.cluster.is_none_or(|cluster| cluster.quorum),
         "the cluster has no quorum: run `hydrascale cluster status` to see which replicas are down"
