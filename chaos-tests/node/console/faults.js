@@ -293,17 +293,17 @@ async function history(open, key) {
   }
   await ask({ kill: 2 });
   for (const witness of witnesses) {
-    await witness.see('c stopped answering');
+    await witness.see('c stopped responding');
     await witness.page.close();
   }
   await ask({ start: 2 });
   const tab = await openAt(2);
-  await tab.see('c stopped answering');
-  await tab.see('c answers again');
+  await tab.see('c stopped responding');
+  await tab.see('c came back online');
   await tab.see('became the leader');
   await traffic(tab).waitFor();
   await tab.page.close();
-  assert.ok((await administer('cluster history')).events.some(({ text }) => text === 'c stopped answering'));
+  assert.ok((await administer('cluster history')).events.some(({ text }) => text === 'c stopped responding'));
 }
 
 async function lostQuorum(admin, direct, key) {

@@ -21,9 +21,9 @@ function createHistory() {
     return { from: time(index), to: time(index + 1), replicas };
   };
   const events = [
-    { time: time(FAILED), kind: 'down', replica: 2, text: 'b stopped answering' },
+    { time: time(FAILED), kind: 'down', replica: 2, text: 'b stopped responding' },
     { time: time(FAILED), kind: 'leader', replica: 1, text: 'a became the leader' },
-    { time: time(RETURNED), kind: 'up', replica: 2, text: 'b answers again' },
+    { time: time(RETURNED), kind: 'up', replica: 2, text: 'b came back online' },
   ];
   return { time: time(SAMPLES), samples: Array.from({ length: SAMPLES }, sample), events };
 }

@@ -51,7 +51,7 @@ const PAGES = {
   logins: [/Pending logins .*phone .*Register Reject .*No nodes need approval\. .*No pending SSH checks\./],
   keys: [/Pre-auth keys API keys Sessions Automation .*hskey-auth-/, /alice Reusable gateway and 1 more/],
   cluster: [
-    /Healthy, tolerates 1 failure .*b answers again .*a became the leader .*b stopped answering .*Replicas/,
+    /Healthy, tolerates 1 failure .*b came back online .*a became the leader .*b stopped responding .*Replicas/,
     /up to 282 clients Relayed up to 4\.8 MB\/s 1 hour ago/,
     /10\.99\.0\.1\d:7443 Leader \d+\.\d+\.\d+ \d connected/,
   ],

@@ -109,7 +109,7 @@ async function failOver(admin, take) {
   const victim = await leader();
   await ask({ kill: victim });
   await admin.see('1 replica down, tolerates no failures');
-  await admin.see('stopped answering');
+  await admin.see('stopped responding');
   await take('cluster-outage');
   await ask({ start: victim });
   await admin.page.waitForTimeout(AFTER_OUTAGE_MS);

@@ -89,7 +89,7 @@ mod tests {
         let history = json!({
             "time": at(3),
             "samples": [sample(0, true), sample(1, true), sample(2, false)],
-            "events": [{"time": at(2), "kind": "down", "text": "a stopped answering"}],
+            "events": [{"time": at(2), "kind": "down", "text": "a stopped responding"}],
         });
         assert_eq!(
             render(&serde_json::from_value(history).unwrap(), TableStyle::default()),
@@ -97,7 +97,7 @@ mod tests {
              ID | Name | Leader for | Down for | Relayed\n\
              1  | a    | 2m         | 1m       | 2.0 MiB\n\n\
              Time                | Event\n\
-             2025-06-15 12:02:00 | a stopped answering\n"
+             2025-06-15 12:02:00 | a stopped responding\n"
         );
     }
 }

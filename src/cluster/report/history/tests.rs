@@ -5,7 +5,7 @@ use super::samples::SAMPLES_MAX;
 use super::*;
 
 const FAILOVER: [&str; 3] =
-    ["10 r1 stopped answering", "10 r2 became the leader", "30 r1 answers again"];
+    ["10 r1 stopped responding", "10 r2 became the leader", "30 r1 came back online"];
 
 /// Load that every replica has.
 struct EqualLoad {
@@ -160,10 +160,10 @@ fn a_lost_quorum_is_learned_from_the_only_survivor() {
     survivor.sees("L++", 10).sees("+--", 20).sees("L+-", 10);
     restarted.pauses(30).sees("L+-", 10).asks(&mut survivor, 0);
     let expected = [
-        "10 r2 stopped answering",
-        "10 r3 stopped answering",
+        "10 r2 stopped responding",
+        "10 r3 stopped responding",
         "10 The quorum was lost",
-        "35 r2 answers again",
+        "35 r2 came back online",
         "35 The quorum was restored",
     ];
     assert_eq!(restarted.events(), expected);

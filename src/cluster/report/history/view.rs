@@ -44,8 +44,8 @@ fn events(samples: &[Sample], time_of: impl Fn(i64) -> Timestamp) -> Vec<History
         for replica in &sample.replicas {
             let earlier = before.replicas.iter().find(|other| other.id == replica.id);
             match (earlier.is_none_or(|earlier| earlier.reachable), replica.reachable) {
-                (true, false) => add("down", Some(replica), "stopped answering"),
-                (false, true) => add("up", Some(replica), "answers again"),
+                (true, false) => add("down", Some(replica), "stopped responding"),
+                (false, true) => add("up", Some(replica), "came back online"),
                 (true, true) | (false, false) => {}
             }
         }
