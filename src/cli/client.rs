@@ -1,16 +1,19 @@
 //! Client of a replica's REST API, over the local socket or a list of addresses with an API key.
 //!
-//! Addresses are tried in order. The next one is tried if a replica is unreachable or has no
-//! leader, but never if a change may already have been made.
+//! Addresses are tried in order, starting with the last one that worked. The next one is tried if a
+//! replica is unreachable or has no leader, but never if a change may already have been made.
 
 mod address;
 mod download;
+mod failover;
 mod raw;
 mod review;
 mod stream;
 
 use std::error::Error;
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -27,7 +30,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use self::address::Address;
-
+use self::failover::Failures;
 use self::stream::ConnectError;
 use crate::value::Value;
 
@@ -201,6 +204,8 @@ impl ApiResponse {
 #[derive(Clone)]
 pub struct ApiClient {
     addresses: Vec<Address>,
+    /// Index of the address that served the last request.
+    preferred: Arc<AtomicUsize>,
     api_key: Option<ApiSecret>,
     /// Start of every path: `/t/NAME` for a tailnet, or empty.
     prefix: String,
@@ -224,6 +229,7 @@ impl ApiClient {
         }
         Ok(Self {
             addresses,
+            preferred: Arc::default(),
             api_key: config.api_key,
             prefix: config.tailnet.map(|name| tailnet_url("", &name)).unwrap_or_default(),
             timeout: config.timeout,
@@ -306,25 +312,21 @@ impl ApiClient {
 
     /// Sends a request to the first address that can serve it.
     async fn deliver(&self, request: &ApiRequest<'_>) -> Result<ApiResponse, ClientError> {
-        let mut failures = Vec::new();
-        let mut to_error: fn(String) -> ClientError = ClientError::Unreachable;
-        for (number, address) in (1..).zip(&self.addresses) {
+        let mut failures = Failures::default();
+        for (number, address) in (1..).zip(self.candidates()) {
             // A frozen replica accepts connections. A change that was sent to it cannot be repeated.
             let needs_probe = request.method != Method::Get && number < self.addresses.len();
             if needs_probe && self.is_silent(address).await {
-                failures.push(format!("{address}: no answer"));
+                failures.unreachable(address, "no answer");
                 continue;
             }
             match self.attempt(address, request).await {
-                Attempt::Answered(result) => return result,
-                Attempt::Next(reason) => failures.push(format!("{address}: {reason}")),
-                Attempt::Unavailable(reason) => {
-                    to_error = ClientError::Unavailable;
-                    failures.push(format!("{address}: {reason}"));
-                }
+                Attempt::Answered(result) => return result.inspect(|_| self.prefer(address)),
+                Attempt::Next(reason) => failures.unreachable(address, &reason),
+                Attempt::Unavailable(reason) => failures.unavailable(address, &reason),
             }
         }
-        Err(to_error(failures.join("; ")))
+        Err(failures.into_error())
     }
 
     /// Returns true if a request without effect gets neither an answer nor an error in time.
@@ -420,7 +422,8 @@ fn decode<R: DeserializeOwned>(address: &Address, body: &[u8]) -> Result<R, Clie
 
 fn check_status(address: &Address, status: StatusCode, body: Bytes) -> Attempt {
     if status == StatusCode::SERVICE_UNAVAILABLE {
-        return Attempt::Unavailable(problem(status, &body));
+        let reason = failover::lost_quorum(&body).unwrap_or_else(|| problem(status, &body));
+        return Attempt::Unavailable(reason);
     }
     Attempt::Answered(Ok(ApiResponse { address: address.clone(), status, body }))
 }
@@ -470,6 +473,7 @@ mod tests {
         for (count, waits) in [(1, true), (2, false)] {
             let client = ApiClient {
                 addresses: vec![Address::Socket("/missing/replica.sock".into()); count],
+                preferred: Arc::default(),
                 api_key: None,
                 prefix: String::new(),
                 timeout: Duration::from_secs(5),
@@ -483,7 +487,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_change_passes_over_a_frozen_replica() {
+    async fn a_command_waits_for_a_frozen_replica_only_once() {
         let bind = async || tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let frozen = bind().await;
         let working = bind().await;
@@ -492,6 +496,7 @@ mod tests {
         };
         let client = ApiClient {
             addresses: vec![address(&frozen), address(&working)],
+            preferred: Arc::default(),
             api_key: None,
             prefix: String::new(),
             timeout: Duration::from_secs(60),
@@ -501,6 +506,9 @@ mod tests {
         let router = axum::Router::new().fallback(async || "{}");
         let _server = tokio::spawn(axum::serve(working, router).into_future());
         client.call(hydrascale_api_types::session::DELETE_SESSION.call([])).await.unwrap();
+        client.call_verbatim(HEALTH.call([])).await.unwrap();
+        let frozen = frozen.into_std().unwrap();
+        assert_eq!(frozen.incoming().map_while(Result::ok).count(), 1);
     }
 
     #[test]

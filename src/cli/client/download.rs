@@ -10,6 +10,7 @@ use hyper::Response;
 use hyper::body::Incoming;
 
 use super::address::Address;
+use super::failover::Failures;
 use super::{
     ApiClient, ApiRequest, Attempt, ClientError, ConnectError, RESPONSE_BYTES_MAX, check_status,
 };
@@ -26,23 +27,19 @@ impl ApiClient {
         out: &mut dyn Write,
     ) -> Result<u64, ClientError> {
         let request = ApiRequest::new(&call);
-        let mut failures = Vec::new();
-        let mut to_error: fn(String) -> ClientError = ClientError::Unreachable;
-        for address in &self.addresses {
+        let mut failures = Failures::default();
+        for address in self.candidates() {
             match self.begin(address, &request).await {
                 Ok(body) => return receive(address, body, out).await,
-                Err(Attempt::Next(reason)) => failures.push(format!("{address}: {reason}")),
-                Err(Attempt::Unavailable(reason)) => {
-                    to_error = ClientError::Unavailable;
-                    failures.push(format!("{address}: {reason}"));
-                }
+                Err(Attempt::Next(reason)) => failures.unreachable(address, &reason),
+                Err(Attempt::Unavailable(reason)) => failures.unavailable(address, &reason),
                 Err(Attempt::Answered(Err(error))) => return Err(error),
                 Err(Attempt::Answered(Ok(refusal))) => {
                     return Err(ClientError::Refused(refusal.problem()));
                 }
             }
         }
-        Err(to_error(failures.join("; ")))
+        Err(failures.into_error())
     }
 
     /// Sends the request to one address and returns the body once the response headers are read.
