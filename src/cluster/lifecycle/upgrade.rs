@@ -119,7 +119,7 @@ fn obstacle(
         return Some(format!("{label} does not answer"));
     }
     if let Some(fault) = &member.status.fault {
-        return Some(format!("{label} is not ready, because {fault}"));
+        return Some(format!("{label} is not ready: {fault}"));
     }
     let Some(announced) = member.announced.as_ref().filter(|known| !known.dead) else {
         return Some(format!("{label} has started but does not serve clients yet"));
@@ -260,7 +260,7 @@ mod tests {
         assert_eq!(upgrade_status(&usual()).waits_for, [""; 0]);
         type Change = fn(&mut Status<MemberReport>);
         let cases: [(Change, &str); 9] = [
-            (|s| s.members[1].status.fault = Some("no sync".into()), "because no sync"),
+            (|s| s.members[1].status.fault = Some("no sync".into()), "not ready: no sync"),
             (|s| s.members[1].status.reachable = false, "replica 2 (r2) does not answer"),
             (|s| s.members[1].announced = None, "does not serve clients yet"),
             (|s| s.members[1].status.applied_index = Some(800), "200 entries behind"),

@@ -93,7 +93,7 @@ fn fault(_: &Status, member: &MemberStatus) -> Option<Finding> {
     let MemberStatus { id, name, .. } = member;
     let is_known = member.sync_ms.is_some() && !member.halted;
     let fault = member.fault.as_ref().filter(|_| is_known)?;
-    let problem = format!("replica {id} ({name}) is not ready, because {fault}");
+    let problem = format!("replica {id} ({name}) is not ready: {fault}");
     Some(Finding::of_replicas(FindingCode::ReplicaNotReady, &[*id], problem))
 }
 
@@ -291,7 +291,7 @@ mod tests {
                 warnings_of(|member| member.conflict = Some("keeps its name".into())),
             ),
             (
-                "not ready, because no sync",
+                "not ready: no sync",
                 warnings_of(|member| {
                     (member.fault, member.sync_ms) = (Some("no sync".into()), Some(0))
                 }),

@@ -49,9 +49,14 @@ fn name_of(report: &ClusterReport, id: ReplicaId) -> String {
     name.filter(|name| !name.is_empty()).unwrap_or_else(|| id.to_string())
 }
 
+/// A replica remembers a lost leader until the next election, which needs a quorum.
+fn leader(report: &ClusterReport) -> Option<ReplicaId> {
+    report.status.leader.filter(|_| report.status.quorum)
+}
+
 fn headline(report: &ClusterReport) -> String {
     let status = &report.status;
-    let leader = match status.leader {
+    let leader = match leader(report) {
         Some(leader) => format!("leader {}", name_of(report, leader)),
         None => format!("NO LEADER for {} s", status.leaderless_ms / 1000),
     };
@@ -59,7 +64,9 @@ fn headline(report: &ClusterReport) -> String {
         _ if report.member(status.replica_id).is_none() => {
             "NOT A MEMBER: the cluster has not admitted this replica yet".to_owned()
         }
-        _ if !status.quorum => "NO QUORUM: rejects writes, because too few voters work".to_owned(),
+        _ if !status.quorum => {
+            "NO QUORUM: too few voters are available to accept writes".to_owned()
+        }
         0 => "accepts writes, tolerates no failure".to_owned(),
         1 => "accepts writes, tolerates 1 failure".to_owned(),
         count => format!("accepts writes, tolerates {count} failures"),
@@ -147,7 +154,7 @@ fn role(report: &ClusterReport, member: &MemberReport) -> String {
         format!("{role}, leaving")
     } else if status.voter && status.non_voting {
         "voter, to be demoted".to_owned()
-    } else if report.status.leader == Some(status.id) {
+    } else if leader(report) == Some(status.id) {
         "leader".to_owned()
     } else if status.voter {
         role.to_owned()
