@@ -124,7 +124,9 @@ mod tests {
         };
         let done = ask(Action::Restart).await.unwrap();
         assert_eq!(done, "All replicas are running.");
-        let refused = ask(Action::KillLeader).await.unwrap_err();
-        assert!(refused.to_string().contains("no leader"), "{refused}");
+        for action in [Action::KillLeader, Action::Console] {
+            let refused = ask(action).await.unwrap_err();
+            assert!(refused.to_string().contains("run `demo restart`"), "{refused}");
+        }
     }
 }

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use serde_json::{Value, json};
 
 use super::program;
@@ -138,9 +138,7 @@ impl Demo {
 
     /// Kills the leader, and waits for the next one if a majority is left.
     pub(super) async fn kill_leader(&mut self) -> anyhow::Result<String> {
-        let no_leader =
-            "there is no leader, because too few replicas are running: run `demo restart`";
-        let old = self.wait_for_leader().await.context(no_leader)?;
+        let old = self.wait_for_leader().await.context(NO_QUORUM)?;
         self.replicas[old].kill().await?;
         let result = match self.wait_for_leader().await {
             Some(new) => format!("The new leader is {}.", self.replicas[new].name),
@@ -174,7 +172,8 @@ impl Demo {
     }
 
     /// Returns a link that signs in to the console once.
-    pub(super) async fn console_link(&self) -> anyhow::Result<String> {
+    pub(super) async fn console_link(&mut self) -> anyhow::Result<String> {
+        ensure!(self.running() >= self.majority(), NO_QUORUM);
         let create = ["apikeys", "link", "--expiration", LINK_LIFETIME];
         let created = self.query(&create).await?;
         Ok(text(&created, "url")?.to_owned())
@@ -213,6 +212,7 @@ impl Demo {
     }
 }
 
+const NO_QUORUM: &str = "no quorum, because too few replicas are running: run `demo restart`";
 const NO_REPLICA: &str = "the demo has no replica";
 
 fn text<'a>(value: &'a Value, key: &str) -> anyhow::Result<&'a str> {

@@ -22,7 +22,9 @@ pub(super) async fn run(program: &Path, config: &Path, args: &[&str]) -> anyhow:
         .await?;
     let line = args.join(" ");
     if !output.status.success() {
-        let error = String::from_utf8_lossy(&output.stderr);
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        let json: Value = serde_json::from_str(&stderr).unwrap_or_default();
+        let error = json["error"].as_str().unwrap_or(&stderr);
         let config = config.display();
         bail!("`{line}` failed with {config}: {}", error.trim());
     }
