@@ -1,12 +1,13 @@
 //! TCP proxy of the demo, which sends each connection to the next replica that accepts it.
 //! Production deployments use a load balancer instead; see `deploy/haproxy.cfg`.
 
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use tokio::io::copy_bidirectional;
+use tokio::io::{AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -50,21 +51,31 @@ async fn proxy(mut client: TcpStream, replicas: &[SocketAddr], next: &AtomicUsiz
     for replica in candidates {
         if let Ok(Ok(mut server)) = timeout(CONNECT_TIMEOUT, TcpStream::connect(replica)).await {
             // Either side may close the connection at any time.
-            let _ = copy_bidirectional(&mut client, &mut server).await;
+            let _ = forward(&mut client, &mut server).await;
             return;
         }
     }
     tracing::debug!("no replica accepts connections");
 }
 
+/// Sends the client's address with the PROXY protocol, then copies data in both directions.
+async fn forward(client: &mut TcpStream, server: &mut TcpStream) -> io::Result<()> {
+    let (from, to) = (client.peer_addr()?, client.local_addr()?);
+    let (from_ip, to_ip) = (from.ip().to_canonical(), to.ip().to_canonical());
+    let family = if from_ip.is_ipv4() { "TCP4" } else { "TCP6" };
+    let header = format!("PROXY {family} {from_ip} {to_ip} {} {}\r\n", from.port(), to.port());
+    server.write_all(header.as_bytes()).await?;
+    copy_bidirectional(client, server).await.map(drop)
+}
+
 #[cfg(test)]
 mod tests {
-    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::io::AsyncReadExt;
 
     use super::*;
 
     #[tokio::test]
-    async fn a_dead_replica_is_skipped() {
+    async fn a_live_replica_gets_the_connection_and_the_address_of_the_client() {
         let alive = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let dead = {
             let closed = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -76,14 +87,18 @@ mod tests {
         tasks.spawn(run(listener, vec![dead, alive.local_addr().unwrap()]));
         tasks.spawn(async move {
             while let Ok((mut connection, _)) = alive.accept().await {
-                connection.write_all(b"hello").await.unwrap();
+                let (mut reader, mut writer) = connection.split();
+                tokio::io::copy(&mut reader, &mut writer).await.unwrap();
             }
         });
         for _ in 0..4 {
             let mut client = TcpStream::connect(addr).await.unwrap();
-            let mut received = Vec::new();
-            client.read_to_end(&mut received).await.unwrap();
-            assert_eq!(received, b"hello");
+            let ports = format!("{} {}", client.local_addr().unwrap().port(), addr.port());
+            client.write_all(b"hello").await.unwrap();
+            client.shutdown().await.unwrap();
+            let mut received = String::new();
+            client.read_to_string(&mut received).await.unwrap();
+            assert_eq!(received, format!("PROXY TCP4 127.0.0.1 127.0.0.1 {ports}\r\nhello"));
         }
     }
 }

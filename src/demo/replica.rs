@@ -221,6 +221,8 @@ fn config_text(name: &str, dir: &Path, addrs: &Addresses, server_url: &str) -> S
         "# Replica {name} of `hydrascale demo`.
 server_url: {server_url}
 listen_addr: {client}
+proxy_protocol:
+  client: [127.0.0.1]
 metrics_listen_addr: {metrics}
 unix_socket: {dir}/{SOCKET}
 unix_socket_permission: \"0700\"
