@@ -78,8 +78,8 @@ async fn examine(
         Ok(None) => {
             let client = context.api_config()?;
             let url = client.addresses.iter().find_map(|address| parse_url(address).ok()).context(
-                "no replica configuration found; specify one with --config, or check a server by \
-                 its URL: `doctor https://NAME`",
+                "nothing to check, because neither server_url nor a URL in cli.address is set: run \
+                 `doctor URL`, or pass a replica's config.yaml to --config",
             )?;
             return Ok(check_url(probe, &url, Some(client)).await);
         }
