@@ -1,9 +1,12 @@
 //! The `status` command: an overview of the tailnet and the cluster. It reads the replica's own
 //! state, so that it works without a quorum.
 
+use std::collections::BTreeSet;
+
 use anyhow::ensure;
 use hydrascale_api_types::access::{LIST_ACCESS_REQUESTS, RequestState};
 use hydrascale_api_types::cluster::{ClusterReport, GET_CLUSTER_STATUS};
+use hydrascale_api_types::dns::profiles::LIST_DNS_PROFILES;
 use hydrascale_api_types::logins::LIST_PENDING_LOGINS;
 use hydrascale_api_types::nodes::LIST_NODES;
 use hydrascale_api_types::session::{GET_SESSION, SessionResponse};
@@ -27,9 +30,13 @@ struct Status {
     tailnet: String,
     caller: String,
     nodes: Option<NodeCounts>,
+    routes: Option<RouteCounts>,
     pending_logins: Option<usize>,
     pending_access_requests: Option<usize>,
     cluster: Option<ClusterHealth>,
+    /// Warnings about the tailnet for a caller who gets no cluster findings.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -39,6 +46,14 @@ struct NodeCounts {
     online: usize,
     expired: usize,
     awaiting_approval: usize,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct RouteCounts {
+    awaiting_approval: usize,
+    /// Approved routes that no online node serves.
+    offline: usize,
 }
 
 #[derive(Serialize)]
@@ -97,11 +112,17 @@ impl Status {
             None => read(api, &session, GET_CLUSTER_STATUS.call([])).await?,
             Some(_) => None,
         };
+        let profiles = match cluster {
+            None => read(api, &session, LIST_DNS_PROFILES.call([])).await?,
+            Some(_) => None,
+        };
+        let profiles = profiles.into_iter().flat_map(|list| list.profiles);
         Ok(Self {
             server: api.server_name(),
             tailnet: session.tailnet.unwrap_or_else(|| FIRST_TAILNET_NAME.to_owned()),
             caller: session.actor,
-            nodes: nodes.map(|list| NodeCounts::of(&list.nodes)),
+            nodes: nodes.as_ref().map(|list| NodeCounts::of(&list.nodes)),
+            routes: nodes.map(|list| RouteCounts::of(&list.nodes)),
             pending_logins: logins.map(|list| list.registrations.len() + list.ssh_logins.len()),
             pending_access_requests: access.map(|list| {
                 list.requests
@@ -110,6 +131,7 @@ impl Status {
                     .count()
             }),
             cluster: cluster.map(|report| ClusterHealth::of(report.with_legacy_warnings())),
+            warnings: profiles.flat_map(|profile| profile.warnings).collect(),
         })
     }
 
@@ -122,9 +144,14 @@ impl Status {
         if let Some(NodeCounts { total, online, expired, .. }) = &self.nodes {
             lines.push(format!("Nodes:   {total} ({online} online, {expired} expired)"));
         }
+        if let Some(count @ 1..) = self.routes.as_ref().map(|routes| routes.offline) {
+            lines.push(format!("Routes:  {count} offline (see `hydrascale routes list`)"));
+        }
+        let routes = self.routes.as_ref().map(|routes| routes.awaiting_approval);
         let approvals = self.nodes.as_ref().map(|nodes| nodes.awaiting_approval);
         for (count, noun, command) in [
             (approvals, "node approval", "nodes list --waiting"),
+            (routes, "route approval", "routes list"),
             (self.pending_logins, "login", "auth list"),
             (self.pending_access_requests, "access request", "access list"),
         ] {
@@ -141,6 +168,7 @@ impl Status {
                 lines.push(format!("{}: {finding}", finding.severity.label()));
             }
         }
+        lines.extend(self.warnings.iter().map(|warning| format!("Warning: {warning}")));
         lines.join("\n")
     }
 }
@@ -153,6 +181,29 @@ impl NodeCounts {
             expired: nodes.iter().filter(|node| is_expired(node)).count(),
             awaiting_approval: nodes.iter().filter(|node| node.awaits_approval).count(),
         }
+    }
+}
+
+impl RouteCounts {
+    fn of(nodes: &[NodeJson]) -> Self {
+        let mut waiting = BTreeSet::new();
+        let mut approved = BTreeSet::new();
+        let mut online = BTreeSet::new();
+        for node in nodes {
+            for prefix in &node.available_routes {
+                // The two prefixes of an exit node count as one route.
+                let route = if prefix.ends_with("/0") { "exit" } else { prefix.as_str() };
+                if !node.approved_routes.contains(prefix) {
+                    waiting.insert((node.id, route));
+                    continue;
+                }
+                approved.insert(route);
+                if node.online && !is_expired(node) {
+                    online.insert(route);
+                }
+            }
+        }
+        Self { awaiting_approval: waiting.len(), offline: approved.difference(&online).count() }
     }
 }
 

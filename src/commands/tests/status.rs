@@ -2,6 +2,7 @@
 
 use hydrascale_api::testing::TestTailnet;
 
+use super::examples::{office, run};
 use super::forms::Replica;
 use super::{call, serve, start_replica};
 
@@ -12,6 +13,16 @@ fn the_status_counts_nodes_replicas_and_pending_logins() {
     assert_eq!(code, 0, "{err}");
     for text in ["Tailnet: default", "1 (0 online, 0 expired)", "2 logins", "2 of 2 replicas"] {
         assert!(out.contains(text), "{text}: {out}");
+    }
+}
+
+#[test]
+fn the_status_shows_routes_that_need_approval_or_are_offline() {
+    let replica = Replica::start(async |socket| serve(office().await, socket));
+    for (verb, expected) in [("revoke", "route approval"), ("approve", " offline (see")] {
+        run(&replica, &format!("routes {verb} router 10.1.0.0/16 -y")).unwrap();
+        let out = run(&replica, "status").unwrap();
+        assert!(out.contains(expected), "{out}");
     }
 }
 
