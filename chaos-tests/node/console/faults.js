@@ -312,14 +312,14 @@ async function lostQuorum(admin, direct, key) {
   await direct.signIn(key, 'http://10.99.0.11:8080');
   await admin.seeRow('laptop');
   await ask({ cutOff: 0 });
-  await admin.see('This page shows data from');
+  await admin.see('The console was last updated');
   await ask({ routeTo: [0, 1, 2] });
   await admin.page.getByRole('link', { name: 'Cluster: 1 replica down' }).click();
   await admin.see('is not responding. Start it, or replace it');
-  await admin.seeNo('This page shows data from');
+  await admin.seeNo('The console was last updated');
 
   await direct.see('The replica has no quorum.');
-  await direct.see(/This page shows data from \d+ (second|minute)s? ago/);
+  await direct.see(/The console was last updated \d+ (second|minute)s? ago/);
   await direct.seeRow('laptop');
   await direct.checkAxe('outage');
   await direct.click('Actions for laptop');

@@ -162,7 +162,7 @@ export function Outage() {
   return (
     <div class="outage" role="alert">
       <strong>{live.outage.status === 503 ? 'The replica has no quorum.' : 'The replica is not responding.'}</strong>{' '}
-      {age >= 0 && !isCurrent && <span aria-live="off">This page shows data from {duration(age)} ago. </span>}
+      {age >= 0 && !isCurrent && <span aria-live="off">The console was last updated {duration(age)} ago. </span>}
       {other ? <a href={other + location.hash}>Continue on another replica.</a> : 'Trying other replicas.'}{' '}
       {can('cluster:read') && route().page !== 'cluster' && <a href="#/cluster">View the cluster status.</a>}{' '}
       <small>
