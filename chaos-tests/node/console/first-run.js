@@ -30,7 +30,7 @@ async function aLinkSignsInOnce(open) {
   const link = await createLink(first);
   await first.page.goto(`${first.serverUrl}/console`);
   await first.see('Sign in to Hydrascale');
-  await first.page.goto(link);
+  await aLinkWaitsForAQuorum(first, link);
   await first.see('Sign out');
   assert.ok(!first.page.url().includes('once='));
   await aLinkReplacesASession(first);
@@ -39,6 +39,13 @@ async function aLinkSignsInOnce(open) {
   await second.page.goto(link);
   await second.see('the link was already used');
   for (const admin of [first, second]) await admin.page.close();
+}
+
+async function aLinkWaitsForAQuorum(admin, link) {
+  await admin.page.route('**/api/v1/session', (route) => route.fulfill({ status: 503, json: {} }));
+  await admin.page.goto(link);
+  await admin.see('Waiting for the server');
+  await admin.page.unrouteAll({ behavior: 'wait' });
 }
 
 async function aLinkReplacesASession(admin) {

@@ -36,6 +36,8 @@ export interface Options {
   /** Fingerprint of the effects that the user has confirmed. */
   ifEffects?: string;
   timeoutMs?: number;
+  /** Time for which `call` waits for a leader. */
+  retryMs?: number;
   key?: string;
   /** True if the request changes nothing, although its method is not GET. */
   isRead?: boolean;
@@ -109,7 +111,7 @@ export function cancelChanges() {
 /** Like `send`, but waits for an election. Status 503 means that nothing was changed. */
 export async function call<T>(request: string, options: Options = {}): Promise<T> {
   const signal = changeSignal();
-  for (const end = performance.now() + RETRY_MS; ; ) {
+  for (const end = performance.now() + (options.retryMs ?? RETRY_MS); ; ) {
     signal.throwIfAborted();
     try {
       return await (await send(request, options)).json();

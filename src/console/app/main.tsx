@@ -16,7 +16,7 @@ import { live, startProbes } from './live';
 import { redraw, useRedraw } from './redraw';
 import { route } from './route';
 import { loadSettings } from './settings';
-import { SignIn, adoptSignIn, finishSignIn } from './sign_in';
+import { SignIn, SigningIn, adoptSignIn, finishSignIn } from './sign_in';
 import { joinTabs } from './tabs';
 
 const isSignedIn = () => storedKey() !== null && !live.refusal;
@@ -59,13 +59,17 @@ function followLocation() {
 }
 
 async function start() {
+  const root = document.getElementById('app')!;
   const settings = loadSettings();
   await joinTabs(isSignedIn, adoptSignIn);
-  if (route().page === 'sign-in') await finishSignIn();
+  if (route().page === 'sign-in') {
+    render(<SigningIn />, root);
+    await finishSignIn();
+  }
   followLocation();
   startProbes();
   await settings;
-  render(<App />, document.getElementById('app')!);
+  render(<App />, root);
 }
 
 start();

@@ -49,6 +49,16 @@ export const SignIn = () => (
   </main>
 );
 
+/** Shown while `finishSignIn` waits for the server. */
+export const SigningIn = () => (
+  <main class="sign-in">
+    <Logo />
+    <h1>Signing in…</h1>
+    <p role="status">Waiting for the server. Keep this page open.</p>
+    <Readiness />
+  </main>
+);
+
 async function signInWith(key: string) {
   if (!/^[!-~]+$/.test(key)) throw new ApiError('an API key contains only ASCII characters and no spaces', 400);
   await call('GET /v1/session', { key });
@@ -94,7 +104,9 @@ function offerReplacement(key: string) {
 
 /** Exchanges the key of a link for that of a session. The server does this only once. */
 async function redeemLink(key: string) {
-  const { apiKey } = await call<CreateSessionResponse>('POST /v1/session', { key }).catch((error) => {
+  // The key is no longer in the location, so the user could not retry with a reload.
+  const options = { key, retryMs: Infinity };
+  const { apiKey } = await call<CreateSessionResponse>('POST /v1/session', options).catch((error) => {
     throw [401, 404].includes(asError(error).status)
       ? new ApiError('the link was already used or has expired; get a new one')
       : error;
