@@ -13,8 +13,8 @@ use tokio::net::TcpListener;
 
 use super::backup::{TIMING_MULTIPLIER, call_apart};
 
-/// Release whose data directories this version must read.
-const PREVIOUS: &str = "0.1.0";
+/// Releases whose data directories this version must read.
+const RECENT: [&str; 2] = ["0.1.0", "0.2.0"];
 
 fn testdata(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/testdata").join(path)
@@ -77,15 +77,17 @@ async fn the_backups_of_all_releases_are_restored() {
 }
 
 #[tokio::test]
-async fn the_data_directory_of_the_previous_release_is_read() {
-    let dir = TempDir::new().unwrap();
-    let data = dir.path().join("new");
-    fs::create_dir(&data).unwrap();
-    let archive = testdata("releases").join(PREVIOUS).join("data.tar.gz");
-    let tar = Command::new("tar").current_dir(&data).arg("-xzf").arg(archive).status();
-    assert!(tar.unwrap().success());
-    let machine = start(dir.path()).await;
-    check_release(&machine);
+async fn the_data_directories_of_recent_releases_are_read() {
+    for version in RECENT {
+        let dir = TempDir::new().unwrap();
+        let data = dir.path().join("new");
+        fs::create_dir(&data).unwrap();
+        let archive = testdata("releases").join(version).join("data.tar.gz");
+        let tar = Command::new("tar").current_dir(&data).arg("-xzf").arg(archive).status();
+        assert!(tar.unwrap().success());
+        let machine = start(dir.path()).await;
+        check_release(&machine);
+    }
 }
 
 #[test]

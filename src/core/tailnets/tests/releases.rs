@@ -1,5 +1,5 @@
-//! Replays the log of the previous release. Its replicas run beside ours during an upgrade, so at
-//! its feature levels every command must keep its outcome and its rows. Never record the log of a
+//! Replays the logs of recent releases. Their replicas run beside ours during an upgrade, so at
+//! their feature levels every command must keep its outcome and its rows. Never record the log of a
 //! published release again: an intended difference needs the next feature level.
 //!
 //! `.ci/record-log` writes the log of a new release. It is text, compressed with zstd:
@@ -26,38 +26,53 @@ use prost::Message;
 
 use crate::{Applied, Tailnets};
 
-const LOG: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/0.1.0.log.zst");
-/// Highest feature level of the recorded release.
-const LEVEL: u32 = 4;
-/// Number of commands that the recorded release has.
-const COMMANDS: usize = 128;
+const RELEASES: [Release; 2] = [
+    Release { version: "0.1.0", level: 4, commands: 128 },
+    Release { version: "0.2.0", level: 5, commands: 140 },
+];
 /// Entries between two digests of the state, which are slow to compute.
 const STATE_INTERVAL: u64 = 100;
 
+struct Release {
+    version: &'static str,
+    /// Highest feature level.
+    level: u32,
+    /// Number of kinds of commands.
+    commands: usize,
+}
+
 #[test]
-fn the_log_of_the_previous_release_gives_the_recorded_results() {
+fn the_log_of_each_release_gives_the_recorded_results() {
+    RELEASES.iter().for_each(replay);
+}
+
+#[test]
+fn the_log_of_each_release_has_every_command() {
+    RELEASES.iter().for_each(check_coverage);
+}
+
+fn replay(&Release { version, level, .. }: &Release) {
     let mut replica = Replica::default();
-    for (number, line) in (1..).zip(read_log().lines()) {
+    for (number, line) in (1..).zip(read_log(version).lines()) {
         let (input, recorded) = line.split_once(" = ").unwrap();
-        let entry = Entry::parse(input, LEVEL);
+        let entry = Entry::parse(input, level);
         let op = entry.command.op.as_ref().unwrap();
-        assert!(required_level(op) <= LEVEL, "line {number} now needs a higher level: {op:?}");
+        assert!(required_level(op) <= level, "{version}:{number} now needs a higher level: {op:?}");
         let (applied, result) = replica.apply(&entry);
         assert_eq!(
             result,
             recorded,
-            "line {number}: {entry:?}\n\nrecorded: {:?}\n\nnow: {applied:?}",
+            "{version}:{number}: {entry:?}\n\nrecorded: {:?}\n\nnow: {applied:?}",
             outcome_of(recorded)
         );
     }
 }
 
-#[test]
-fn the_log_has_every_command_of_the_previous_release() {
+fn check_coverage(&Release { version, level, commands }: &Release) {
     let [mut accepted, mut in_additional] = [BTreeSet::new(), BTreeSet::new()];
-    for line in read_log().lines() {
+    for line in read_log(version).lines() {
         let (input, recorded) = line.split_once(" = ").unwrap();
-        let entry = Entry::parse(input, LEVEL);
+        let entry = Entry::parse(input, level);
         let op = entry.command.op.unwrap();
         let mut names = vec![op.name()];
         if let Op::Audited(audited) = op {
@@ -69,7 +84,7 @@ fn the_log_has_every_command_of_the_previous_release() {
             accepted.extend(names);
         }
     }
-    assert_eq!(accepted.len(), COMMANDS, "accepted in the first tailnet");
+    assert_eq!(accepted.len(), commands, "{version}: accepted in the first tailnet");
     assert!(in_additional.len() > 100, "{in_additional:?}");
 }
 
@@ -88,8 +103,9 @@ fn record_results() {
     zstd::stream::copy_encode(log.as_bytes(), file, 19).unwrap();
 }
 
-fn read_log() -> String {
-    String::from_utf8(zstd::decode_all(fs::File::open(LOG).unwrap()).unwrap()).unwrap()
+fn read_log(version: &str) -> String {
+    let path = format!("{}/testdata/{version}.log.zst", env!("CARGO_MANIFEST_DIR"));
+    String::from_utf8(zstd::decode_all(fs::File::open(path).unwrap()).unwrap()).unwrap()
 }
 
 fn from_hex(text: &str) -> Bytes {
