@@ -219,7 +219,6 @@ impl Permissions {
             .filter(|route| {
                 *route == route.trunc() && node.approved_routes.binary_search(route).is_err()
             })
-            .filter(|route| !state.carried_by(*route).is_empty())
             .filter(|route| !served.has_ended(node, route))
             .collect();
         if open.is_empty() {
@@ -228,7 +227,11 @@ impl Permissions {
         if IngressTags::of(&self.document).matches(node) {
             return Vec::new();
         }
-        approved_routes(state, &self.document, &self.users, self.owner_of(node), &open)
+        let mut routes =
+            approved_routes(state, &self.document, &self.users, self.owner_of(node), &open);
+        // The most expensive test comes last: unapproved routes are checked again on every pass.
+        routes.retain(|route| !state.carried_by(*route).is_empty());
+        routes
     }
 
     /// Returns the routes of a node that an earlier policy has approved automatically, and that
@@ -314,13 +317,17 @@ pub(super) fn approved_routes(
         .iter()
         .filter_map(|(key, selectors)| matcher.is_in(selectors).then_some(*key))
         .collect();
+    let lengths: BTreeSet<u8> = approved.iter().map(IpNet::prefix_len).collect();
     let is_approved = |route: &IpNet| {
         if route.prefix_len() == 0 {
             return approves_exit;
         }
-        let is_inside = state.is_tailnet_route(*route);
-        let mut covering = std::iter::successors(Some(route.trunc()), IpNet::supernet);
-        covering.any(|key| approved.contains(&key) && (!is_inside || state.is_tailnet_route(key)))
+        lengths
+            .iter()
+            .take_while(|length| **length <= route.prefix_len())
+            .filter_map(|length| Some(IpNet::new(route.addr(), *length).ok()?.trunc()))
+            .filter(|key| approved.contains(key))
+            .any(|key| !state.is_tailnet_route(*route) || state.is_tailnet_route(key))
     };
     let mut routes: Vec<IpNet> = wanted.iter().copied().filter(is_approved).collect();
     routes.sort_unstable();
