@@ -13,7 +13,7 @@ use hydrascale_types::{Meter, NodeId};
 use ipnet::IpNet;
 
 pub use self::networks::Networks;
-use self::networks::{family, routed};
+use self::networks::routed;
 pub use self::reader::InboundReader;
 use self::source_list::SourceList;
 use crate::explain::Owners;
@@ -130,7 +130,7 @@ impl Inbound {
         let routed = routed(routes);
         for (admission, is_ipv6) in self.matched(matches).take_while(|_| !meter.is_exceeded()) {
             meter.add(admission.to.ranges().len());
-            let addresses = admission.to.intersection(&routed).intersection(&family(is_ipv6));
+            let addresses = admission.to.intersection(&routed).into_family(is_ipv6);
             reached.add(&admission.services, addresses, meter);
         }
     }
@@ -145,7 +145,7 @@ impl Inbound {
         let routed = AddressSet::of(routes.filter(|route| route.prefix_len() > 0));
         let mut sources = Networks::default();
         for address in own {
-            let answered = routed.intersection(&family(address.is_ipv6()));
+            let answered = routed.clone().into_family(address.is_ipv6());
             let all = self.admissions.iter().take_while(|_| !meter.is_exceeded());
             for Admission { from, services, .. } in all.filter(|open| open.to.contains(*address)) {
                 sources.add(services, from.subnets.intersection(&answered), meter);

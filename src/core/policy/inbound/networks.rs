@@ -1,9 +1,10 @@
 //! Access to and from addresses that belong to no node.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use hydrascale_types::Meter;
-use ipnet::{IpNet, Ipv4Net, Ipv6Net};
+use ipnet::IpNet;
 
 use super::{ENTRY_STEPS, End, Inbound, Services};
 use crate::engine::Engine;
@@ -16,14 +17,18 @@ use crate::sets::ranges::internet;
 const INTERNET: &str = "autogroup:internet";
 
 /// Addresses, by the services that are open. The entries can overlap.
-#[derive(Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Networks(BTreeMap<Services, Vec<AddressSet>>);
 
 impl Networks {
     pub(super) fn add(&mut self, services: &Services, addresses: AddressSet, meter: &Meter) {
         if !addresses.is_empty() && !services.is_empty() {
             meter.add((addresses.ranges().len() + services.ranges()) * ENTRY_STEPS);
-            self.0.entry(services.clone()).or_default().push(addresses);
+            if let Some(sets) = self.0.get_mut(services) {
+                sets.push(addresses);
+            } else {
+                self.0.insert(services.clone(), vec![addresses]);
+            }
         }
     }
 
@@ -42,7 +47,7 @@ impl Networks {
         if self == other {
             return Vec::new();
         }
-        let mut left = Self(self.0.clone());
+        let mut left = Cow::Borrowed(self);
         for (closed, hole) in other.entries() {
             let mut next = Self::default();
             for (services, addresses) in left.entries() {
@@ -53,7 +58,7 @@ impl Networks {
                 next.add(services, addresses.minus(&hole), meter);
                 next.add(&services.minus(closed), addresses.intersection(&hole), meter);
             }
-            left = next;
+            left = Cow::Owned(next);
         }
         let mut by_addresses: BTreeMap<AddressSet, Vec<&Services>> = BTreeMap::new();
         for (services, addresses) in left.entries() {
@@ -124,7 +129,7 @@ fn names(addresses: &AddressSet, engine: &Engine) -> Vec<String> {
             named.insert(hosted.service.name.clone(), service_addresses(hosted));
         }
     }
-    let has_internet = |is_ipv6| addresses.covers(&internet().intersection(&family(is_ipv6)));
+    let has_internet = |is_ipv6| addresses.covers(&internet().clone().into_family(is_ipv6));
     if has_internet(false) || has_internet(true) {
         named.insert(INTERNET.to_owned(), internet().clone());
     }
@@ -136,16 +141,11 @@ fn service_addresses(hosted: &HostedService) -> AddressSet {
     AddressSet::of(hosted.service.addresses.iter().copied().map(IpNet::from))
 }
 
-/// Returns all addresses of a family.
-pub(super) fn family(is_ipv6: bool) -> AddressSet {
-    match is_ipv6 {
-        true => AddressSet::of([IpNet::V6(Ipv6Net::default())]),
-        false => AddressSet::of([IpNet::V4(Ipv4Net::default())]),
-    }
-}
-
 /// Returns the addresses to which routes lead. An exit node forwards only to the internet.
 pub(super) fn routed(routes: &BTreeSet<IpNet>) -> AddressSet {
+    if routes.iter().all(|route| route.prefix_len() > 0) {
+        return AddressSet::of(routes.iter().copied());
+    }
     let [exits, subnets] = [true, false].map(|is_exit| {
         AddressSet::of(routes.iter().copied().filter(|route| (route.prefix_len() == 0) == is_exit))
     });

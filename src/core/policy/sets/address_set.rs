@@ -136,21 +136,29 @@ impl AddressSet {
     }
 
     fn join(ranges: impl IntoIterator<Item = Range>) -> Self {
-        let mut sorted: Vec<Range> = ranges.into_iter().collect();
-        // The stable sort merges parts that are sorted already.
-        sorted.sort();
-        let mut joined: Vec<Range> = Vec::with_capacity(sorted.len());
-        for range in sorted {
-            match joined.last_mut() {
-                Some(last)
-                    if last.is_v6 == range.is_v6 && range.first <= last.last.saturating_add(1) =>
-                {
-                    last.last = last.last.max(range.last);
-                }
-                _ => joined.push(range),
-            }
+        let ranges = ranges.into_iter();
+        // Most sets have one range, and `collect` would reserve four.
+        let mut joined: Vec<Range> = Vec::with_capacity(ranges.size_hint().0);
+        joined.extend(ranges);
+        // The stable sort merges parts that are sorted already, but allocates even for a single part.
+        if !joined.is_sorted() {
+            joined.sort();
         }
+        joined.dedup_by(|next, kept| {
+            let touches = kept.is_v6 == next.is_v6 && next.first <= kept.last.saturating_add(1);
+            if touches {
+                kept.last = kept.last.max(next.last);
+            }
+            touches
+        });
+        joined.shrink_to_fit();
         Self(joined)
+    }
+
+    /// Keeps only the addresses of one family.
+    pub(crate) fn into_family(mut self, is_v6: bool) -> Self {
+        self.0.retain(|range| range.is_v6 == is_v6);
+        self
     }
 
     pub(crate) fn union(&self, other: &Self) -> Self {
