@@ -14,6 +14,10 @@ use super::cohorts::{CohortNo, Cohorts};
 use super::parts::Parts;
 use super::side::Side;
 
+/// Maximum number of networks in all rows. Each is later sorted, hashed, parsed and cited, and every
+/// router can have rows of its own with the subnets of all others.
+const NETWORKS_MAX: usize = 150_000;
+
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Direction {
     Gained,
@@ -49,7 +53,7 @@ pub(super) struct AccessDiff {
 
 impl AccessDiff {
     /// Compares the access of the nodes from the ID `first_source` on, and records in `parts` which
-    /// results of the policy differ. It stops when the meter is exceeded.
+    /// results of the policy differ. It stops when the meter is exceeded; too many networks exhaust it.
     pub(super) fn of(
         sides: &[Side; 2],
         first_source: NodeId,
@@ -60,6 +64,7 @@ impl AccessDiff {
         let mut merged: BTreeMap<Row, Vec<CohortNo>> = BTreeMap::new();
         let mut scan = Scan::new(sides, &cohorts, first_source, meter);
         let unaffected = scan.unaffected();
+        let mut listed = 0;
         for (number, cohort) in cohorts.all.iter().enumerate().take_while(|_| !meter.is_exceeded())
         {
             if cohort.is_steady
@@ -72,7 +77,17 @@ impl AccessDiff {
             if meter.is_exceeded() {
                 break;
             }
-            rows.into_iter().for_each(|row| merged.entry(row).or_default().push(number));
+            for row in rows {
+                let networks = row.from.networks.len() + row.to.networks.len();
+                let numbers = merged.entry(row).or_default();
+                if numbers.is_empty() {
+                    listed += networks;
+                }
+                numbers.push(number);
+            }
+            if listed > NETWORKS_MAX {
+                meter.add(usize::MAX);
+            }
             if sides.iter().all(|side| side.devices.contains_key(&cohort.first)) {
                 changed.into_iter().for_each(|part| parts.add(part, &cohort.nodes));
             }
