@@ -12,6 +12,7 @@ use super::region::Region;
 use super::services::{Services, short_name};
 use crate::budget::RuleId;
 use crate::engine::Engine;
+use crate::plan::term::TermNo;
 
 /// Maximum number of entries: no person reads more.
 const ENTRIES_MAX: usize = 20_000;
@@ -59,6 +60,7 @@ impl Entries {
             hosts: HostResolver::new(engine, engine.table.all(), &steps),
             spellings: Spellings::of(engine.document()),
             postures: BTreeMap::new(),
+            postures_by_term: BTreeMap::new(),
         };
         // An SSH rule with a check overrides those without.
         let mut checked = Self::default();
@@ -122,6 +124,8 @@ struct Reader<'a> {
     spellings: Spellings<'a>,
     /// The only copy of each list of postures. Thousands of rules can inherit the default list.
     postures: BTreeMap<&'a [String], Arc<[String]>>,
+    /// Saves a lookup in `postures`, which compares whole lists, for each destination of a source.
+    postures_by_term: BTreeMap<TermNo, Arc<[String]>>,
 }
 
 impl<'a> Reader<'a> {
@@ -147,14 +151,15 @@ impl<'a> Reader<'a> {
         let dst_text: Arc<str> = self.spellings.get(permit.destination.selector).into();
         for term in permit.sources.iter().take_while(|_| !steps.is_exceeded()) {
             let Some((selector, postures)) = named_term(engine, *term) else { continue };
+            let shared = self.postures_by_term.entry(*term).or_insert_with(|| {
+                Arc::clone(self.postures.entry(postures).or_insert_with(|| postures.into()))
+            });
             let origin = Origin {
                 kind: kind_of(permit.rule),
                 line: permit.line(engine.document()),
                 src: self.spellings.get(selector).into(),
                 dst: Arc::clone(&dst_text),
-                postures: Arc::clone(
-                    self.postures.entry(postures).or_insert_with(|| postures.into()),
-                ),
+                postures: Arc::clone(shared),
             };
             steps.add(origin.src.len() + origin.dst.len());
             let region = Region {
