@@ -8,6 +8,7 @@ mod rows;
 mod selection;
 mod types;
 
+use std::cell::OnceCell;
 use std::sync::Arc;
 
 use hydrascale_state::State;
@@ -113,7 +114,8 @@ fn selected_permits<'a>(
         let hosts = Arc::new(opened.intersection(wanted));
         if !hosts.is_empty() {
             let needs_exit_node = resolver.needs_exit_node(&hosts);
-            selected.push(SelectedPermit { permit, sources, hosts, needs_exit_node });
+            let ports = OnceCell::new();
+            selected.push(SelectedPermit { permit, sources, hosts, needs_exit_node, ports });
         }
     }
     selected

@@ -1,5 +1,6 @@
 //! The rows of a report.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -36,6 +37,8 @@ pub(super) struct SelectedPermit<'a> {
     pub(super) sources: Vec<TermNo>,
     pub(super) hosts: Arc<Hosts>,
     pub(super) needs_exit_node: bool,
+    /// Ports and capabilities as text, formatted once for all sources.
+    pub(super) ports: OnceCell<Vec<String>>,
 }
 
 /// Rows under construction.
@@ -94,7 +97,7 @@ impl<'a> Rows<'a> {
             return Ok(());
         };
         let permit = &selected.permit;
-        let common = self.describe_rule(permit, source, postures);
+        let common = self.describe_rule(selected, source, postures);
         self.bytes.charge(row_bytes(&common), REPORT)?;
         let is_shared = permit.destination.owners() == Owners::Any;
         let shared_names = is_shared.then(|| self.host_names(permit, reached));
@@ -174,10 +177,11 @@ impl<'a> Rows<'a> {
 
     fn describe_rule(
         &self,
-        permit: &Permit<'_>,
+        selected: &SelectedPermit<'_>,
         source: &Selector,
         postures: &[String],
     ) -> ReportRow {
+        let permit = &selected.permit;
         let via = permit.destination.via;
         let notes = [
             (!postures.is_empty()).then(|| format!("needs {}", postures.join(" or "))),
@@ -189,7 +193,7 @@ impl<'a> Rows<'a> {
             line: permit.line(self.engine.document()),
             source: self.spellings.get(source).to_owned(),
             destination: self.spellings.get(permit.destination.selector).to_owned(),
-            ports: permit.services(self.steps).texts(),
+            ports: selected.ports.get_or_init(|| permit.services(self.steps).texts()).clone(),
             ssh_users: permit.login_users(self.engine.document()).to_vec(),
             notes: notes.into_iter().flatten().collect(),
             ..ReportRow::default()
