@@ -17,7 +17,7 @@ use crate::filter::source_sets::parse;
 use crate::locked_out::LockedOut;
 use crate::plan::term::TermNo;
 use crate::plan::{SourceFormat, SourceNo};
-use crate::sets::address_set::AddressSet;
+use crate::sets::address_set::{AddressSet, Range};
 use crate::sets::ranges::everything;
 
 /// Reader for the nodes of one engine. It resolves each term and each list of sources once.
@@ -67,7 +67,8 @@ impl<'a> InboundReader<'a> {
                 let all = merged.entry(opened).or_default();
                 all.nodes.add(&sources.nodes);
                 all.subnets = all.subnets.union(&sources.subnets);
-                meter.add(all.nodes.words().len() + all.subnets.ranges().len() * ENTRY_STEPS);
+                meter
+                    .add(all.nodes.words().len() + all.subnets.ranges().len() * size_of::<Range>());
             }
             // A rule without sources has no effect, whether or not it is sent.
             if !list.is_empty() {
