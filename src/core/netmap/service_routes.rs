@@ -96,6 +96,11 @@ impl ServiceRoutes {
         names.is_some_and(|names| names.binary_search(&service.name).is_ok())
     }
 
+    /// Returns the number of services for which some viewers may be routed to this node.
+    pub(super) fn count_on(&self, id: NodeId) -> usize {
+        self.by_host.get(&id).map_or(0, Vec::len)
+    }
+
     /// Returns true if some viewers may be routed to this node.
     pub(super) fn has_host(&self, id: NodeId) -> bool {
         self.by_host.contains_key(&id)

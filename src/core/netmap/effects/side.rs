@@ -123,8 +123,8 @@ impl Side {
         for peer in carriers.filter(|peer| *peer != viewer && input.engine.sees(viewer, *peer)) {
             let subnets = input.subnet_routes(viewer, peer);
             let services = BTreeSet::from_iter(input.service_routes(viewer, peer));
-            let advertised = input.state.services().advertised_by(peer).count();
-            let tested = input.primary(peer).len() + subnets.len() + advertised;
+            let hosted = input.services.count_on(peer);
+            let tested = input.primary(peer).len() + subnets.len() + hosted;
             meter.add(self.routing_steps + tested * TEST_STEPS);
             routes.subnets.extend((!subnets.is_empty()).then_some((peer, subnets)));
             routes.services.extend((!services.is_empty()).then_some((peer, services)));
