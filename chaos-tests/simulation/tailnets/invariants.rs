@@ -83,8 +83,10 @@ fn check_stored_bytes(old: &State, new: &State) -> Result<(), String> {
         |state: &State| [state.node_count(), state.users().count(), state.pre_auth_keys().count()];
     let has_grown = counts(new) != counts(old)
         && counts(new).into_iter().zip(counts(old)).all(|(after, before)| after >= before);
+    // An import can make room for a new object by shrinking others.
+    let needs_room = new.usage(Quota::StoredBytes) > old.usage(Quota::StoredBytes);
     require!(
-        !(is_full(old) && is_full(new) && has_grown),
+        !(is_full(old) && is_full(new) && has_grown && needs_room),
         "quota: tailnet {} grows above stored_bytes",
         new.id()
     );
