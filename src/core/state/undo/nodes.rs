@@ -90,7 +90,7 @@ impl Txn<'_> {
         self.check_node_limits(None, node.user_id, key.map(AsRef::as_ref))?;
         // A device has one node of each user. A later login with or after tags replaces any node.
         let successor = self.state.nodes_by_machine(node.machine_key).find(|other| {
-            other.user_id == node.user_id
+            node.user_id.is_some() && other.user_id == node.user_id
                 || other.id > newest && (other.is_tagged() || node.is_tagged())
         });
         if let Some(other) = successor.or_else(|| self.state.node_by_node_key(&node.node_key)) {

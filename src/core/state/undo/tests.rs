@@ -85,6 +85,18 @@ fn each_edit_is_reverted_and_its_undo_can_be_undone() {
 }
 
 #[test]
+fn a_tagged_node_returns_beside_a_tagged_node_that_its_device_already_had() {
+    let mut net = tailnet();
+    net.ok(op::create_user("bob"));
+    net.ok(v1::MoveNode { node_id: 1, user_id: 2 });
+    net.ok(registration_with(1, 77, proof_of("ann")));
+    net.ok(op::set_tags(1, &["tag:a"]));
+    net.ok(op::set_tags(3, &["tag:b"]));
+    let changes = change(&mut net, op::delete_node(1));
+    assert_eq!(undo(&mut net, ADMIN, &changes).nodes, [NodeId(1)]);
+}
+
+#[test]
 fn reports_and_logins_neither_conflict_nor_are_reverted() {
     let mut net = tailnet();
     let changes = change(&mut net, op::rename_node(1, "web"));
