@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_proto::state::v1::{FieldKind, JournalRow, Quota, TrimJournal};
+use hydrascale_proto::state::v1::{DecideServiceHost, FieldKind, JournalRow, Quota, TrimJournal};
 use hydrascale_types::{NodeId, UserId};
 
 use super::fields::{Object, Values, node_values, route_list};
@@ -35,6 +35,7 @@ impl Txn<'_> {
         let objects = self.changed_objects(before);
         let mut changes =
             Vec::from_iter(objects.iter().flat_map(|object| self.compare(object, before)));
+        changes.extend(renewed_approvals(&objects, before, &self.state));
         changes.retain(|change| keeps_nodes || change.kind() != FieldKind::Node);
         // An undo starts with the newest change.
         changes.sort_by_key(|change| std::cmp::Reverse(change.kind));
@@ -192,6 +193,45 @@ impl Txn<'_> {
         }
         Ok(done(0))
     }
+}
+
+/// Returns a withdrawal for each host that is approved both before and after a change of its tags,
+/// or of its service's tags. Reverting the tags ends the new approval, so the old one must return.
+fn renewed_approvals(objects: &BTreeSet<Object>, before: &State, after: &State) -> Vec<JournalRow> {
+    let is_approved = |state: &State, name: &str, id: NodeId| {
+        state.services.get(name).is_some_and(|service| service.decisions.get(&id) == Some(&true))
+    };
+    let mut hosts: BTreeSet<(&str, NodeId)> = BTreeSet::new();
+    for object in objects {
+        if let Object::Node(id) = object
+            && let Some((old, new)) = before.node(*id).zip(after.node(*id))
+            && old.tags != new.tags
+        {
+            let decided =
+                after.services.iter().filter(|service| service.decisions.contains_key(id));
+            hosts.extend(decided.map(|service| (service.name.as_str(), *id)));
+        } else if let Object::Service(name) = object
+            && let Some((old, new)) = before.services.get(name).zip(after.services.get(name))
+            && old.tags != new.tags
+        {
+            hosts.extend(new.decisions.keys().map(|id| (name.as_str(), *id)));
+        }
+    }
+    hosts
+        .into_iter()
+        .filter(|&(name, id)| is_approved(before, name, id) && is_approved(after, name, id))
+        .map(|(name, id)| {
+            let approval =
+                DecideServiceHost { name: name.to_owned(), node_id: id.0, approved: Some(true) };
+            JournalRow {
+                kind: FieldKind::ServiceHost.into(),
+                object_id: id.0,
+                name: name.to_owned(),
+                before: Some(encode(&approval)),
+                ..JournalRow::default()
+            }
+        })
+        .collect()
 }
 
 /// Adds what an undo needs besides the compared values; returns `None` for a permanent change.

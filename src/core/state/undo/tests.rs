@@ -97,6 +97,34 @@ fn a_tagged_node_returns_beside_a_tagged_node_that_its_device_already_had() {
 }
 
 #[test]
+fn undoing_the_undo_of_new_tags_keeps_a_host_approved() {
+    let service = |tag: &str| {
+        let definition = v1::ServiceDefinition {
+            name: "svc:db".into(),
+            ports: op::owned(&["tcp:80"]),
+            tags: op::owned(&[tag]),
+            ..Default::default()
+        };
+        Op::PutService(v1::PutService { definition: Some(definition), ..Default::default() })
+    };
+    let approval =
+        v1::DecideServiceHost { name: "svc:db".into(), node_id: 2, approved: Some(true) };
+    for retag in [op::set_tags(2, &["tag:b"]), service("tag:b")] {
+        let mut net = tailnet();
+        net.ok(op::set_tags(2, &["tag:a"]));
+        net.ok(service("tag:a"));
+        net.ok(approval.clone());
+        let mut changes = change_all(&mut net, [retag, approval.clone().into()]);
+        for _ in 0..2 {
+            assert!(undo(&mut net, ADMIN, &changes).conflicts.is_empty());
+            let decisions = &net.state.services.get("svc:db").unwrap().decisions;
+            assert_eq!(decisions.get(&NodeId(2)), Some(&true));
+            changes = last_changes(&net);
+        }
+    }
+}
+
+#[test]
 fn reports_and_logins_neither_conflict_nor_are_reverted() {
     let mut net = tailnet();
     let changes = change(&mut net, op::rename_node(1, "web"));
