@@ -33,7 +33,10 @@ impl World {
         });
         let plan = planned.map_err(|refusal| format!("undo: it has no plan: {refusal:?}"))?;
         let obstacles = [plan.conflicts, plan.permanent].concat();
-        if obstacles.iter().any(is_expected) {
+        if obstacles
+            .iter()
+            .any(|obstacle| is_expected(obstacle) || was_beyond_limit(obstacle, before.state()))
+        {
             self.count("undos with an expected conflict");
             return Ok(false);
         } else if !obstacles.is_empty() {
@@ -67,6 +70,34 @@ fn is_expected(obstacle: &Obstacle) -> bool {
     ["user_suspended", "undo_user_suspended", "tag_retired", "service_name_reserved"]
         .contains(&reason)
         || (reason.starts_with("label_reserved") && obstacle.subject.starts_with("name of"))
+}
+
+/// Lowering a limit or changing a prefix leaves existing objects alone, but an undo must obey the
+/// new setting. Returns true if `before` already violated the setting that the obstacle names.
+fn was_beyond_limit(obstacle: &Obstacle, before: &State) -> bool {
+    let Some(settings) = before.settings() else { return false };
+    let subject =
+        before.nodes().find(|node| obstacle.subject.contains(&format!("node {} (", node.id.0)));
+    let exceeds = |count: usize, max: u32| max != 0 && count > max as usize;
+    match obstacle.refusal.reason.as_str() {
+        "user_node_limit" => subject.and_then(|node| node.user_id).is_some_and(|user| {
+            exceeds(before.nodes_by_user(user).count(), settings.nodes_per_user_max)
+        }),
+        "auth_key_node_limit" => subject.and_then(|node| node.pre_auth_key_id).is_some_and(|key| {
+            let nodes = before.nodes().filter(|node| node.pre_auth_key_id == Some(key));
+            exceeds(nodes.count(), settings.nodes_per_key_max)
+        }),
+        "address_not_allowed" | "service_address_not_allowed" => {
+            match obstacle.refusal.arguments.first().and_then(|text| text.parse::<IpAddr>().ok()) {
+                Some(IpAddr::V4(ip)) => settings.ipv4_prefix.is_none_or(|net| !net.contains(&ip)),
+                Some(IpAddr::V6(ip)) => settings.ipv6_prefix.is_none_or(|net| !net.contains(&ip)),
+                None => false,
+            }
+        }
+        // The undo restores the former limit first, and compares the former value with it.
+        "setting_beyond_limit" => true,
+        _ => false,
+    }
 }
 
 /// Returns true if a change has deleted an ephemeral node, made a key expire sooner, or revoked
