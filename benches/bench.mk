@@ -13,8 +13,9 @@ endif
 BENCH = $(CARGO_TARGET_DIR)/$(PROFILE_DIR)/hs-bench $(if $(RESULTS),--results $(RESULTS))
 BENCH_BASELINE_PROFILE = $(if $(filter debug,$(PROFILE_DIR)),dev,release)
 BENCH_BASELINE = $(BASELINE_SERVER)$(if $(filter release,$(BENCH_BASELINE_PROFILE)),-release)
-BENCH_WITHOUT_BASELINE := floor burst scale transfer follower steady snapshot logins api policy tailnets hostile headscale
-BENCH_NEEDS_BASELINE = $(if $(ROW),$(filter-out $(BENCH_WITHOUT_BASELINE),$(ROW)),yes)
+BENCH_WITHOUT_BASELINE := floor burst scale transfer follower steady snapshot logins api policy preview tailnets hostile headscale
+BENCH_WANTS_BASELINE = $(if $(findstring --sides,$(ARGS)),$(findstring baseline,$(ARGS)),yes)
+BENCH_NEEDS_BASELINE = $(and $(BENCH_WANTS_BASELINE),$(if $(ROW),$(filter-out $(BENCH_WITHOUT_BASELINE),$(ROW)),yes))
 
 # Tools of the default rows, and of single rows.
 BENCH_TOOLS_default := perf etcd tailscale derper
