@@ -18,7 +18,7 @@ use tokio::sync::MutexGuard;
 use tokio::time::{Instant, sleep_until};
 
 use super::dry_run;
-use super::error::ApiError;
+use super::error::{ApiError, ErrorKind};
 use super::state::ApiState;
 
 /// Pause after an expensive request of a tailnet, as a multiple of its duration, and its maximum. The
@@ -48,6 +48,17 @@ pub(super) fn scope_warnings<'a>(
             )
         })
         .collect()
+}
+
+/// Replaces a refusal for lack of rights with one of the [`scope_warnings`], if there are any. Its
+/// usual remedy, to run the command on a replica, would create a useless credential.
+pub(super) fn explain_scope_refusal(error: ApiError, warnings: &[String]) -> ApiError {
+    match warnings.last() {
+        Some(warning) if error.kind() == ErrorKind::Forbidden => {
+            ApiError::new(ErrorKind::Forbidden, warning.clone())
+        }
+        Some(_) | None => error,
+    }
 }
 
 /// Name of a caller whom the first tailnet has authenticated. Only [`super::front`] adds it to a request.

@@ -285,6 +285,20 @@ async fn an_additional_tailnet_is_told_why_it_cannot_have_an_operator_scope() {
 }
 
 #[tokio::test]
+async fn an_additional_tailnet_is_told_why_its_oauth_client_cannot_have_an_operator_scope() {
+    let world = World::new().await;
+    let key = world.key("acme", &["all"]).await;
+    let body = |scope: &str| json!({ "keyType": "client", "scopes": [scope] });
+    let create = "POST /api/v2/tailnet/-/keys";
+    let client = world.ok(&key, create, body("dns")).await;
+    let update = format!("PUT /api/v2/tailnet/-/keys/{}", client["id"].as_str().unwrap());
+    for line in [create, update.as_str()] {
+        let (status, text) = world.send(&key, line, &body("tailnets")).await;
+        assert!(status == 403 && text.contains("a key from the default tailnet"), "{line}: {text}");
+    }
+}
+
+#[tokio::test]
 async fn an_additional_tailnet_does_not_get_the_error_of_an_old_server() {
     let world = World::new().await;
     let key = world.key("acme", &["all"]).await;

@@ -14,12 +14,12 @@ use hydrascale_state::{Entity, Part, State, is_owner_scope};
 use hydrascale_types::{Timestamp, UserId};
 
 use super::creators::deletion_warnings;
-use crate::additional::scope_warnings;
+use crate::additional::{explain_scope_refusal, scope_warnings};
 use crate::body::{checked_text, parse_id};
 use crate::call::Call;
 use crate::caller::Caller;
 use crate::credential::new_secret;
-use crate::error::{ApiError, ApiResult, ErrorKind};
+use crate::error::{ApiError, ApiResult};
 use crate::expiry::expiry;
 use crate::routes::{Path, Routes};
 
@@ -88,7 +88,7 @@ async fn issue(
     if !scopes.is_empty() {
         call.extend_target(&format!("scopes [{}]", scopes.join(" ")));
     }
-    let unusable = scope_warnings(state, &scopes).pop();
+    let warnings = scope_warnings(state, &scopes);
     let expiration = expiry(call.now(), body.expiration, body.lifetime_ms)?;
     let op = Op::CreateApiKey(CreateApiKey {
         prefix: secret.prefix().to_owned(),
@@ -100,13 +100,7 @@ async fn issue(
         creator: call.caller().name.clone(),
         is_link,
     });
-    call.propose(op).await.map_err(ApiError::from).map_err(|error| match unusable {
-        // The usual remedy, to run the command on a replica, would create a useless key.
-        Some(reason) if error.kind() == ErrorKind::Forbidden => {
-            ApiError::new(ErrorKind::Forbidden, reason)
-        }
-        Some(_) | None => error,
-    })?;
+    call.propose(op).await.map_err(|error| explain_scope_refusal(error.into(), &warnings))?;
     Ok(secret.expose().to_string())
 }
 

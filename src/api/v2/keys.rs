@@ -24,7 +24,7 @@ use hydrascale_state::secret::SecretKind;
 use hydrascale_state::{Entity, Part, PreAuthKey, State};
 use hydrascale_types::{Timestamp, UserId};
 
-use crate::additional::scope_warnings;
+use crate::additional::{explain_scope_refusal, scope_warnings};
 use crate::call::Call;
 use crate::caller::Caller;
 use crate::credential::new_secret;
@@ -180,6 +180,7 @@ async fn create_client(
         .transpose()?;
     let creator_id = body.creator_id.or_else(|| owner(call.caller()).ok());
     let client = checked_client(call, state, secret.prefix(), trust, body).await?;
+    let warnings = scope_warnings(state, &client.scopes);
     let op = Op::CreateOauthClient(CreateOauthClient {
         id: client.id,
         secret_hash,
@@ -189,7 +190,7 @@ async fn create_client(
         creator_id,
         trust: client.trust,
     });
-    let mut key = store_client(call, secret.prefix(), op).await?;
+    let mut key = store_client(call, secret.prefix(), op, warnings).await?;
     key.key = (area == OauthKeys).then(|| secret.expose().to_string());
     Ok(key)
 }
@@ -208,8 +209,9 @@ async fn update(mut call: Call, [_, id]: Path<2>, body: KeyRequest) -> ApiResult
     let old = client.trust.as_ref();
     let trust = old.map(|old| trust::requested(&call, &id, &body, Some(old)));
     let changed = checked_client(&mut call, &state, &id, trust.transpose()?, body).await?;
+    let warnings = scope_warnings(&state, &changed.scopes);
     let op = Op::UpdateOauthClient(changed);
-    store_client(&call, &id, op).await
+    store_client(&call, &id, op, warnings).await
 }
 
 /// Deletes a client with its tokens, or revokes a pre-auth key, which stays readable.
@@ -275,11 +277,11 @@ async fn checked_client(
     })
 }
 
-async fn store_client(call: &Call, id: &str, op: Op) -> ApiResult<KeyJson> {
-    call.propose(op).await?;
+async fn store_client(call: &Call, id: &str, op: Op, warnings: Vec<String>) -> ApiResult<KeyJson> {
+    call.propose(op).await.map_err(|error| explain_scope_refusal(error.into(), &warnings))?;
     let state = call.newest_state();
     let client = state.oauth_client(id).ok_or_else(|| not_found(id))?;
-    Ok(KeyJson { warnings: scope_warnings(&state, &client.scopes), ..KeyJson::of_client(client) })
+    Ok(KeyJson { warnings, ..KeyJson::of_client(client) })
 }
 
 /// Refuses tags that the policy does not define, as Tailscale's API does. Keys of headscale, which an
