@@ -91,7 +91,7 @@ pub(super) async fn ssh_check(State(control): State<Control>, Path(auth_id): Pat
 fn program(control: &Control) -> String {
     match split_tailnet_url(&control.options().server_url) {
         (_, Some(name)) => format!("hydrascale --tailnet {name}"),
-        (_, None) => "headscale".to_owned(),
+        (_, None) => "hydrascale".to_owned(),
     }
 }
 

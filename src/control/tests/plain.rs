@@ -173,7 +173,7 @@ async fn the_register_page_shows_the_command_for_valid_ids_only() {
     let (status, _, body) = server.get(&format!("/register/{auth_id}")).await;
     assert_eq!(status, StatusCode::OK);
     let page = String::from_utf8(body.to_vec()).unwrap();
-    let command = format!("headscale auth register --auth-id {auth_id} --user USERNAME");
+    let command = format!("hydrascale auth register --auth-id {auth_id} --user USERNAME");
     assert!(page.contains(&command), "{page}");
     for bad in ["hskey-authreq-0", "nodekey:00", "%3Cscript%3E"] {
         assert_eq!(server.get(&format!("/register/{bad}")).await.0, StatusCode::BAD_REQUEST);

@@ -251,7 +251,7 @@ async fn the_page_says_whose_login_it_is_and_what_to_type() {
     let (status, _, body) = server.get(&format!("/auth/{auth_id}")).await;
     let page = String::from_utf8(body.to_vec()).unwrap();
     assert_eq!(status, StatusCode::OK);
-    assert!(page.contains(&format!("headscale auth approve --auth-id {auth_id}")), "{page}");
+    assert!(page.contains(&format!("hydrascale auth approve --auth-id {auth_id}")), "{page}");
     assert!(page.contains("<dd>deploy</dd>"), "{page}");
     let (status, _, body) = server.get(&format!("/auth/hskey-authreq-{}", "0".repeat(24))).await;
     let page = String::from_utf8(body.to_vec()).unwrap();
