@@ -110,31 +110,28 @@ impl View<'_> {
         let (changes_policy, changes_groups) =
             (self.all.changes_policy(), self.all.changes_groups());
         let is_wide = |direction| self.is_wide_change(direction, changes_policy, changes_groups);
+        let wide_gain = is_wide(Direction::Gained).then(|| {
+            if self.reaches_most_nodes(&self.steady_rows(Direction::Gained, changes_policy)) {
+                "the new access covers most nodes"
+            } else {
+                "the new access gives full control of a destination"
+            }
+        });
+        let potential = self
+            .offers
+            .iter()
+            .any(|offer| is_risky(offer, changes_policy, changes_groups))
+            .then_some("more access could be gained without a further policy change");
         let gains = [
-            (
-                "wide_gain",
-                is_wide(Direction::Gained),
-                "the new access covers many nodes or gives full control",
-            ),
-            (
-                "potential",
-                self.offers.iter().any(|offer| is_risky(offer, changes_policy, changes_groups)),
-                "more access could be gained without a further policy change",
-            ),
-            (
-                "wider_rule",
-                self.widenings().iter().any(rules::is_risky),
-                "a rule becomes very broad, gives full control or loses a condition",
-            ),
+            ("wide_gain", wide_gain),
+            ("potential", potential),
+            ("wider_rule", self.widenings().iter().find_map(rules::risk)),
         ];
-        let loss = (
-            "wide_loss",
-            is_wide(Direction::Lost) || self.breaks_reference(),
-            "connections that rely on the lost access will fail",
-        );
-        let gain = gains.into_iter().find(|(_, applies, _)| *applies);
-        let both = gain.into_iter().chain([loss]);
-        both.map(|(code, applies, text)| (code, applies.then(|| text.to_owned()))).collect()
+        let loss = (is_wide(Direction::Lost) || self.breaks_reference())
+            .then_some("connections that rely on the lost access will fail");
+        let gain = gains.into_iter().find(|(_, text)| text.is_some());
+        let both = gain.into_iter().chain([("wide_loss", loss)]);
+        both.map(|(code, text)| (code, text.map(str::to_owned))).collect()
     }
 
     /// Returns true if access is lost while a user gets another name or a node another address.
@@ -200,8 +197,7 @@ impl View<'_> {
     }
 
     /// Returns true if a change of access concerns most destinations, removes a rule in use, or else
-    /// takes access away from more than one person or gives them full control. Nodes that come or go
-    /// do not count, nor do networks that only get or lose a router.
+    /// takes access away from more than one person or gives them full control.
     fn is_wide_change(
         &self,
         direction: Direction,
@@ -209,13 +205,7 @@ impl View<'_> {
         changes_groups: bool,
     ) -> bool {
         let removes_rule = direction == Direction::Lost && changes_policy && !changes_groups;
-        let counts = |group: &Group| {
-            self.steady(group).next().is_some() || (changes_policy && !group.networks.is_empty())
-        };
-        let all = self.rows.iter().copied();
-        let mut rows: Vec<&Row> = all
-            .filter(|row| row.direction == direction && counts(&row.from) && counts(&row.to))
-            .collect();
+        let mut rows = self.steady_rows(direction, changes_policy);
         if !removes_rule && !self.reaches_most_nodes(&rows) {
             rows.retain(|row| direction == Direction::Lost || row.services.is_wide());
             let sources = rows.iter().flat_map(|row| self.steady(&row.from));
@@ -225,6 +215,17 @@ impl View<'_> {
             }
         }
         !rows.is_empty()
+    }
+
+    /// Returns the changes of access in one direction. Nodes that come or go do not count, nor do
+    /// networks that only get or lose a router.
+    fn steady_rows(&self, direction: Direction, changes_policy: bool) -> Vec<&Row> {
+        let counts = |group: &Group| {
+            self.steady(group).next().is_some() || (changes_policy && !group.networks.is_empty())
+        };
+        let all = self.rows.iter().copied();
+        all.filter(|row| row.direction == direction && counts(&row.from) && counts(&row.to))
+            .collect()
     }
 
     fn reaches_most_nodes(&self, rows: &[&Row]) -> bool {

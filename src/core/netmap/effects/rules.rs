@@ -26,7 +26,7 @@ impl RuleDiff {
     pub(super) fn of(inputs: [&NetmapInput; 2], meter: &Meter) -> Self {
         let [before, after] = inputs.map(|input| input.engine.document());
         let mut widenings = after.widenings(before, meter);
-        widenings.sort_by_cached_key(|widening| !is_risky(widening));
+        widenings.sort_by_cached_key(|widening| risk(widening).is_none());
         let [old, new] = inputs.map(|input| assignments(input, meter));
         let added = new.difference(&old).filter(|_| !meter.is_exceeded());
         Self { widenings, assignments: added.cloned().collect() }
@@ -45,8 +45,9 @@ fn assignments(input: &NetmapInput, meter: &Meter) -> BTreeSet<String> {
     all
 }
 
-/// It is routine to give one person a destination, or to give a group or a tag a few ports on it.
-pub(super) fn is_risky(Widening { from, to, services, lifted }: &Widening) -> bool {
+/// Describes what makes a wider rule risky. It is routine to give one person a destination, or to
+/// give a group or a tag a few ports on it.
+pub(super) fn risk(Widening { from, to, services, lifted }: &Widening) -> Option<&'static str> {
     let is_everyone = |selector: &Selector| {
         use Autogroup::{DangerAll, Member, Tagged};
         matches!(
@@ -55,9 +56,18 @@ pub(super) fn is_risky(Widening { from, to, services, lifted }: &Widening) -> bo
         )
     };
     let is_one_person = from.len() == 1 && matches!(from.first(), Some(Selector::User(_)));
-    let is_broad =
-        from.iter().chain([to]).any(is_everyone) || (services.is_wide() && !is_one_person);
-    lifted.is_some() || (is_broad && *to != Selector::Auto(Autogroup::SelfNodes))
+    if lifted.is_some() {
+        Some("a rule loses a condition")
+    } else if *to == Selector::Auto(Autogroup::SelfNodes) {
+        None
+    } else if from.iter().any(is_everyone) {
+        Some("a rule has a very broad source")
+    } else if is_everyone(to) {
+        Some("a rule has a very broad destination")
+    } else {
+        (services.is_wide() && !is_one_person)
+            .then_some("a rule gives full control of its destination")
+    }
 }
 
 /// Describes the readable settings that guard access and become less strict.

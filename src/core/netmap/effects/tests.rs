@@ -163,6 +163,22 @@ fn a_broad_rule_is_risky_even_if_no_node_matches_it() {
 }
 
 #[test]
+fn the_risk_of_new_access_names_its_cause() {
+    for (src, dst, ip, cause) in [
+        ("*", "*", "tcp:8080", "the new access covers most nodes"),
+        ("10.0.0.0/24", OFFICE, "*", "the new access gives full control of a destination"),
+        ("*", "tag:prod", "*", "a rule has a very broad source"),
+        ("group:new@default", "*", "*", "a rule has a very broad destination"),
+        ("group:new@default", "tag:db", "*", "a rule gives full control of its destination"),
+    ] {
+        let mut net = tailnet();
+        route(&mut net, DB, "10.0.0.0/24");
+        let effects = effects_of(net, |net| edit(net, "/grants/3", grant(src, dst, ip)));
+        assert!(effects.risks.iter().any(|risk| risk.text == cause), "{cause}: {effects:#?}");
+    }
+}
+
+#[test]
 fn a_narrower_rule_is_not_a_potential_gain() {
     let rule = grant("alice@", "192.168.1.0/24", "tcp:443");
     assert_eq!(effects_of(tailnet(), |net| edit(net, "/grants/1", rule)).potential.total, 0);
