@@ -3,6 +3,8 @@
 mod profiles;
 mod settings;
 
+use std::net::IpAddr;
+
 use clap::Subcommand;
 use hydrascale_api_types::dns::{
     CREATE_DNS_RECORD, CreateRequest, DELETE_DNS_RECORDS, LIST_DNS_RECORDS, RecordJson, Source,
@@ -10,7 +12,7 @@ use hydrascale_api_types::dns::{
 
 use crate::context::Context;
 use crate::table::Table;
-use crate::targets::Kind;
+use crate::targets::{Kind, for_each};
 
 pub use self::profiles::{ProfileArgs, ProfilesCommand};
 pub use self::settings::{ServersArgs, SetCommand};
@@ -74,10 +76,9 @@ pub enum RecordsCommand {
     /// Delete DNS records that were created with `dns add`
     #[command(visible_aliases = ["remove", "del"])]
     Delete {
-        /// Full name of the records
-        name: String,
-        /// Address or target of the record to delete; by default all records of the name
-        value: Option<String>,
+        /// Full names of the records; to delete only one record, its name and its address or target
+        #[arg(value_name = "NAME", required = true)]
+        names: Vec<String>,
     },
 }
 
@@ -123,10 +124,39 @@ async fn run_records(command: RecordsCommand, context: &mut Context<'_, '_>) -> 
             }
             context.out.list(&table, &records)
         }
-        RecordsCommand::Delete { name, value } => {
-            let call = DELETE_DNS_RECORDS.call([&name]);
-            let answer = api.call(call.optional_query("value", value)).await?;
-            context.out.result(&format!("Deleted DNS records for {name}"), &answer)
+        RecordsCommand::Delete { names } => delete(names, context).await,
+    }
+}
+
+/// Deletes the records of `NAME...`, or the one record of `NAME VALUE`.
+async fn delete(mut names: Vec<String>, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let mut value = None;
+    if names.len() > 1 {
+        let mut records = context.api()?.call(LIST_DNS_RECORDS.call([])).await?.records;
+        if matches!(names.as_slice(), [name, second] if is_value(&records, name, second)) {
+            value = names.pop();
+        } else {
+            // Check all names before deleting anything.
+            RECORDS.retain(&mut records, &names)?;
         }
     }
+    for_each(names, context, async |name, context| {
+        let call = DELETE_DNS_RECORDS.call([&name]).optional_query("value", value.as_deref());
+        let answer = context.api()?.call(call).await?;
+        context.out.result(&format!("Deleted DNS records for {name}"), &answer)
+    })
+    .await
+}
+
+/// Returns true unless `text` can only be the full name of another added record. An ambiguous
+/// argument counts as a value of `name`, because that deletes less.
+fn is_value(records: &[RecordJson], name: &str, text: &str) -> bool {
+    let Some((label, _)) = text.split_once('.') else { return true };
+    let is_target = records
+        .iter()
+        .any(|record| (RECORDS.has_id)(record, name) && record.value.eq_ignore_ascii_case(label));
+    let is_name = records
+        .iter()
+        .any(|record| (RECORDS.has_id)(record, text) && matches!(record.source, Source::Api));
+    is_target || !is_name || text.parse::<IpAddr>().is_ok()
 }

@@ -15,8 +15,8 @@ use super::{call, serve};
 /// Verbs that take one or more names.
 const TARGET_VERBS: [&str; 7] =
     ["approve", "delete", "expire", "release", "revoke", "suspend", "unset"];
-/// Their second argument narrows the first one.
-const ONE_TARGET: [&str; 2] = ["dns delete", "services approve"];
+/// Commands whose second argument narrows the first one.
+const ONE_TARGET: [&str; 1] = ["services approve"];
 /// Flags for a length of time without a fixed start, which a date cannot express.
 const LENGTHS: [&str; 4] = ["for", "max", "to", "wait"];
 
@@ -188,4 +188,20 @@ fn a_key_that_is_named_twice_is_deleted_once() {
     run(&replica, "apikeys new ci").unwrap();
     let text = run(&replica, "apikeys delete ci ci").unwrap();
     assert_eq!(text.matches("Deleted API key").count(), 1, "{text}");
+}
+
+#[test]
+fn dns_records_are_deleted_by_several_names_or_by_name_and_value() {
+    let replica = start();
+    for record in ["a.test 10.0.0.1", "a.test 10.0.0.2", "b.test 10.0.0.3", "c.test b"] {
+        run(&replica, &format!("dns add {record}")).unwrap();
+    }
+    for refused in ["a.test typo.test", "a.test 10.0.0.1 10.0.0.2", "c.test b.test"] {
+        run(&replica, &format!("dns delete {refused}")).unwrap_err();
+    }
+    for (arguments, left) in [("a.test 10.0.0.1", 3), ("a.test b.test", 1), ("c.test b", 0)] {
+        run(&replica, &format!("dns delete {arguments}")).unwrap();
+        let list = run(&replica, "dns list").unwrap();
+        assert_eq!(list.matches("| api").count(), left, "{list}");
+    }
 }
