@@ -104,6 +104,11 @@ impl<'a> Output<'a> {
         self.target = target;
     }
 
+    /// Adds `--config` and `--tailnet` to the commands that a table cell or a report suggests.
+    pub fn add_target_flags(&self, advice: &str) -> String {
+        self.target.add_to(advice)
+    }
+
     /// Returns the form of values in machine-readable formats.
     pub(super) const fn form(&self) -> OutputForm {
         self.form

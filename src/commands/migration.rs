@@ -85,7 +85,8 @@ pub(super) async fn import(
         ),
     };
     let report = read.with_plan(planned);
-    context.out.text_or(&report.to_string(), &report)?;
+    let text = context.out.add_target_flags(&report.to_string());
+    context.out.text_or(&text, &report)?;
     if args.dry_run {
         context.out.note("Dry run: nothing was changed");
         let Some(config) = first_start else {

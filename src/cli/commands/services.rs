@@ -12,6 +12,7 @@ use hydrascale_api_types::v2::services::{
 
 use crate::args::without_empty;
 use crate::context::Context;
+use crate::output::Output;
 use crate::table::Table;
 use crate::targets::{Kind, for_each};
 
@@ -140,7 +141,8 @@ pub async fn run(command: ServicesCommand, context: &mut Context<'_, '_>) -> any
         }
         ServicesCommand::Hosts(Name { name }) => {
             let answer = api.call(LIST_HOSTS.call([&OWN_TAILNET, &name])).await?;
-            context.out.list(&host_table(&answer.hosts), &answer.hosts)
+            let table = host_table(&answer.hosts, context.out);
+            context.out.list(&table, &answer.hosts)
         }
         ServicesCommand::Approve(host) => decide(host, true, context).await,
         ServicesCommand::Refuse(host) => decide(host, false, context).await,
@@ -187,7 +189,7 @@ fn service_table(services: &[ServiceJson]) -> Table {
     table
 }
 
-fn host_table(hosts: &[HostJson]) -> Table {
+fn host_table(hosts: &[HostJson], out: &Output<'_>) -> Table {
     let mut table = Table::new(&["ID", "Name", "Approval", "Configuration", "Problem"]);
     for host in hosts {
         table.row([
@@ -195,7 +197,7 @@ fn host_table(hosts: &[HostJson]) -> Table {
             host.name.as_str().into(),
             host.approval_level.as_str().into(),
             host.configured.as_str().into(),
-            host.problem.as_str().into(),
+            out.add_target_flags(&host.problem).into(),
         ]);
     }
     table

@@ -1,8 +1,13 @@
 //! Wording of results and warnings.
 
+use std::path::Path;
+
+use axum::Router;
+use hydrascale_api::testing::TestTailnet;
+
 use super::examples::{office, run};
 use super::forms::Replica;
-use super::{call, serve};
+use super::{call, serve, serve_router};
 
 fn start() -> Replica {
     Replica::start(async |socket| serve(office().await, socket))
@@ -94,4 +99,16 @@ fn the_built_in_resolver_as_a_name_server_gets_a_warning() {
     let (code, _, err) =
         call(&replica.environment, "hydrascale dns set nameservers 100.100.100.100", "");
     assert!(code == 0 && err.contains("built-in resolver"), "{err}");
+}
+
+#[test]
+fn a_command_that_a_table_suggests_names_the_tailnet() {
+    const HOSTS: &str = r#"{"hosts": [{"nodeId": "1", "stableNodeID": "1", "name": "web",
+        "approvalLevel": "not-approved", "configured": "", "problem": "run `services approve`"}]}"#;
+    let replica = Replica::start(async |socket: &Path| {
+        let router = Router::new().fallback(|| async { HOSTS });
+        serve_router(TestTailnet::new().await, router, socket);
+    });
+    let text = run(&replica, "services hosts web --tailnet acme").unwrap();
+    assert!(text.contains("`hydrascale --tailnet acme services approve`"), "{text}");
 }

@@ -5,6 +5,7 @@ use clap::{ArgGroup, Args};
 use hydrascale_api_types::users::{LINK_USERS, LinkJson, LinkRequest};
 
 use crate::context::Context;
+use crate::output::Output;
 use crate::plural::counted;
 use crate::table::Table;
 
@@ -49,11 +50,12 @@ pub(super) async fn run(args: LinkArgs, context: &mut Context<'_, '_>) -> anyhow
     // With `preview`, the request is a read.
     let links = context.api()?.without_review().send(LINK_USERS.call([]), &body).await?.links;
     body.preview = false;
+    let table = table(&links, context.out);
     if context.is_dry_run() {
-        context.out.list(&table(&links), &links)?;
+        context.out.list(&table, &links)?;
         return context.hint_effects(&LINK_USERS.call([]), &body).await;
     }
-    let text = table(&links).render(context.out.table_style());
+    let text = table.render(context.out.table_style());
     context.out.note(text.trim_end());
     let count = |links: &[LinkJson]| links.iter().filter(|link| !link.skipped).count();
     if count(&links) == 0 {
@@ -69,15 +71,16 @@ pub(super) async fn run(args: LinkArgs, context: &mut Context<'_, '_>) -> anyhow
     context.out.result(&format!("Users changed: {changed}, skipped: {skipped}"), &links)
 }
 
-fn table(links: &[LinkJson]) -> Table {
+fn table(links: &[LinkJson], out: &Output<'_>) -> Table {
     let mut table = Table::new(&["User", "Email", "Role", "Nodes", "Effect"]);
     for link in links {
+        let effect = out.add_target_flags(&link.effect);
         let cells = [
             link.user.name.clone(),
             link.user.email.clone(),
             link.user.role.clone().unwrap_or_else(|| "member".to_owned()),
             link.nodes.to_string(),
-            format!("{}{}", if link.skipped { "skipped: " } else { "" }, link.effect),
+            format!("{}{effect}", if link.skipped { "skipped: " } else { "" }),
         ];
         table.row(cells.map(Into::into));
     }
