@@ -11,6 +11,7 @@ use hydrascale_api_types::audit::{
     AuditRecord, AuditResult, FieldChange, LIST_AUDIT_RECORDS, RecordsResponse, Verifier,
 };
 use hydrascale_api_types::session::GET_SESSION;
+use hydrascale_api_types::tailnets::LIST_TAILNETS;
 use hydrascale_api_types::users::LIST_USERS;
 use hydrascale_api_types::{Call, NoBody};
 use hydrascale_types::Timestamp;
@@ -150,8 +151,8 @@ async fn list(args: ListArgs, context: &mut Context<'_, '_>) -> anyhow::Result<(
         !has_object || object.is_some(),
         "--object needs a replica of version 0.2.0 or later: upgrade this one, or use --target"
     );
-    let users = match context.out.is_text() {
-        true => Box::pin(user_names(context.api()?)).await.unwrap_or_default(),
+    let names = match context.out.is_text() {
+        true => Box::pin(fetch_names(context.api()?, &records)).await.unwrap_or_default(),
         false => BTreeMap::new(),
     };
     let mut table = Table::new(&[
@@ -162,11 +163,11 @@ async fn list(args: ListArgs, context: &mut Context<'_, '_>) -> anyhow::Result<(
         table.row([
             record.id.as_str().into(),
             time::shown(record.time).into(),
-            record.actor.as_str().into(),
+            actor(&record.actor, &names).into(),
             record.source.as_str().into(),
             record.replica.as_str().into(),
             record.action.as_str().into(),
-            target(record, &users).into(),
+            target(record, &names).into(),
             result(record),
             changes(record).into(),
         ]);
@@ -182,20 +183,38 @@ async fn list(args: ListArgs, context: &mut Context<'_, '_>) -> anyhow::Result<(
     Ok(())
 }
 
-/// Returns the names of users by their form in a record, `user 7`, if the caller can read them.
-async fn user_names(api: &ApiClient) -> Option<BTreeMap<String, String>> {
+/// Returns the names that the caller can read, by their form in a record: `user 7` or `tailnet 3`.
+async fn fetch_names(api: &ApiClient, records: &[AuditRecord]) -> Option<BTreeMap<String, String>> {
     let session = api.call(GET_SESSION.call([])).await.ok()?;
-    let list = status::read(api, &session, LIST_USERS.call([])).await.ok()??;
-    Some(list.users.into_iter().map(|user| (format!("user {}", user.id), user.name)).collect())
+    let mut names = BTreeMap::new();
+    if let Ok(Some(list)) = status::read(api, &session, LIST_USERS.call([])).await {
+        names.extend(list.users.into_iter().map(|user| (format!("user {}", user.id), user.name)));
+    }
+    if records.iter().any(|record| record.actor.contains(" of tailnet "))
+        && let Ok(Some(list)) = status::read(api, &session, LIST_TAILNETS.call([])).await
+    {
+        for tailnet in list.tailnets {
+            names.insert(format!("tailnet {}", tailnet.id), tailnet.name);
+        }
+    }
+    Some(names)
+}
+
+/// Adds the name to an actor that ends with an ID, such as `API key 0123456789ab of tailnet 3`.
+fn actor(text: &str, names: &BTreeMap<String, String>) -> String {
+    match text.rsplit_once(" of ").and_then(|(_, owner)| names.get(owner)) {
+        Some(name) => format!("{text} ({name})"),
+        None => text.to_owned(),
+    }
 }
 
 /// Adds names to the parts of a target that are only IDs, preferring the name in the record.
-fn target(record: &AuditRecord, users: &BTreeMap<String, String>) -> String {
+fn target(record: &AuditRecord, names: &BTreeMap<String, String>) -> String {
     let named = |part: &str| {
         let object = part.strip_prefix("to ").unwrap_or(part);
         let change =
             record.changes.iter().find(|change| change.object == object && change.field == "name");
-        let name = change.map(|change| &change.after).or_else(|| users.get(object));
+        let name = change.map(|change| &change.after).or_else(|| names.get(object));
         match name.filter(|name| !name.is_empty()) {
             Some(name) => format!("{part} ({name})"),
             None => part.to_owned(),
@@ -247,4 +266,18 @@ fn changes(record: &AuditRecord) -> String {
     let mut texts: Vec<String> = all.iter().take(SHOWN).map(describe).collect();
     texts.extend((all.len() > SHOWN).then(|| "...".to_owned()));
     texts.join("; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_actor_from_another_tailnet_is_shown_with_its_name() {
+        let names = BTreeMap::from([("tailnet 3".to_owned(), "acme".to_owned())]);
+        assert_eq!(actor("API key ab of tailnet 3", &names), "API key ab of tailnet 3 (acme)");
+        for text in ["API key ab of tailnet 30", "API key ab of user 3 (ann)", ""] {
+            assert_eq!(actor(text, &names), text);
+        }
+    }
 }
