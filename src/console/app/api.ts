@@ -5,6 +5,8 @@ import type { ReplicaState } from './openapi';
 /** Time for which a request is repeated while there is no leader: several elections. */
 const RETRY_MS = 15_000;
 const RETRY_PAUSE_MS = 300;
+/** A request that waits longer than `RETRY_MS` doubles its pause up to this limit. */
+const RETRY_PAUSE_MAX_MS = 5000;
 /** The server's limit for a request, and time for the response to arrive. */
 const TIMEOUT_MS = 35_000;
 const CONFIRMED_MS = 200;
@@ -111,13 +113,16 @@ export function cancelChanges() {
 /** Like `send`, but waits for an election. Status 503 means that nothing was changed. */
 export async function call<T>(request: string, options: Options = {}): Promise<T> {
   const signal = changeSignal();
-  for (const end = performance.now() + (options.retryMs ?? RETRY_MS); ; ) {
+  const start = performance.now();
+  const end = start + (options.retryMs ?? RETRY_MS);
+  for (let pause = RETRY_PAUSE_MS; ; ) {
     signal.throwIfAborted();
     try {
       return await (await send(request, options)).json();
     } catch (error) {
       if (!(error instanceof ApiError && error.status === 503 && performance.now() < end)) throw error;
-      await new Promise((resolve) => setTimeout(resolve, RETRY_PAUSE_MS));
+      if (performance.now() - start > RETRY_MS) pause = Math.min(2 * pause, RETRY_PAUSE_MAX_MS);
+      await new Promise((resolve) => setTimeout(resolve, pause));
     }
   }
 }

@@ -97,7 +97,12 @@ export async function adoptSignIn() {
 
 function offerReplacement(key: string) {
   const content = (
-    <p>You are already signed in. The link signs you in with a different key, which may have different permissions.</p>
+    <>
+      <p>
+        You are already signed in. The link signs you in with a different key, which may have different permissions.
+      </p>
+      <Readiness />
+    </>
   );
   openDialog({ title: 'Replace this session?', content, submit: 'Use the link', action: () => redeemLink(key) });
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { storeKey } from '../app/api';
+import { call, storeKey } from '../app/api';
 import { describeReach } from '../app/cluster/problems';
 import { recall, remember } from '../app/last_known';
 import { CLUSTER_STATUS, live, probe, read } from '../app/live';
@@ -35,6 +35,20 @@ test('a reload without a quorum shows which replicas are reachable now', async (
 test('a reload during an outage keeps the last known cluster status', async () => {
   await reload('a', 503);
   assert.deepEqual([live.session, read(CLUSTER_STATUS, true).data, live.outage.status], [SESSION, STATUS, 503]);
+});
+
+test('a request that waits through a long outage backs off', async (t) => {
+  let now = 0;
+  const pauses = new Set();
+  t.mock.method(performance, 'now', () => now);
+  t.mock.method(globalThis, 'setTimeout', (resume, pause) => {
+    pauses.add(pause);
+    now += pause;
+    resume();
+  });
+  globalThis.fetch = async () => Response.json({}, { status: now < 60_000 ? 503 : 200 });
+  await call('POST /v1/session', { retryMs: Infinity });
+  assert.deepEqual([...pauses], [300, 600, 1200, 2400, 4800, 5000]);
 });
 
 test('another key does not get the last known status', async () => {
