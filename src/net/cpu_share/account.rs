@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use parking_lot::Mutex;
+#[cfg(unix)]
 use rustix::time::{ClockId, clock_gettime};
 use tokio::time::Instant;
 
@@ -92,6 +93,13 @@ impl Drop for Measurement<'_> {
 }
 
 /// Returns the processor time that this thread has used.
+#[cfg(unix)]
 pub(super) fn thread_time() -> Duration {
     Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
+}
+
+/// Only the command line runs on other systems, and it has no shares to enforce.
+#[cfg(not(unix))]
+pub(super) fn thread_time() -> Duration {
+    Duration::ZERO
 }
