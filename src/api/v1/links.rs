@@ -174,21 +174,21 @@ impl Planner<'_> {
             .users()
             .filter(|other| !other.claimed_name.is_empty())
             .filter(|other| other.claimed_name.eq_ignore_ascii_case(&user.name));
-        match accounts.as_slice() {
-            [account] if !is_shared => Ok(Some(account.provider_id.clone())),
-            [] if user.issuer() == Some(self.issuer) => {
+        let namesake = (accounts.is_empty() && email.is_empty())
+            .then(|| by_name.find(|other| other.issuer() == Some(self.issuer)));
+        match (accounts.as_slice(), namesake.flatten()) {
+            ([account], _) if !is_shared => Ok(Some(account.provider_id.clone())),
+            ([], _) if user.issuer() == Some(self.issuer) => {
                 Err("the user already has an account at this provider".to_owned())
             }
-            [] if email.is_empty()
-                && let Some(other) = by_name.find(|other| other.issuer() == Some(self.issuer)) =>
-            {
+            ([], Some(other)) => {
                 let subject = other.provider_id.rsplit('/').next().unwrap_or_default();
                 Err(format!(
                     "the user has no e-mail address; if {} is the same person, add --subject {subject}",
                     other.audit_name()
                 ))
             }
-            [] if !is_shared => Ok(None),
+            ([], None) if !is_shared => Ok(None),
             _ => Err("several users have this e-mail address: name the account with --subject"
                 .to_owned()),
         }
