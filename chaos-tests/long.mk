@@ -133,12 +133,13 @@ simulate: setup-build
 	@$(STAGE) simulate $(SIMULATE) chosen_seeds_of_the_$(TIER)
 
 # FILTER=text selects the cases whose names contain the text, LIST=1 prints their names, and VERBOSE=1 prints the cost of
-# each step. SEED=text chooses the random pairs. The limits are those of the build of the tests.
-# SHARD=1/4 runs the first of four parts. Without `--test scenarios`, Cargo would compile the libraries a second time.
-search: test-build
+# each step. SEED=text chooses the random pairs. SHARD=1/4 runs the first of four parts.
+# The limits on CPU time are those of the profile `checked`; PROFILE=dev takes about twice as long for each step.
+search: SERIES_PROFILE = $(or $(PROFILE),checked)
+search: setup-build
 	@HYDRASCALE_SEARCH_FILTER="$(FILTER)" HYDRASCALE_SEARCH_LIST=$(LIST) HYDRASCALE_SEARCH_VERBOSE=$(VERBOSE) \
 	  HYDRASCALE_SEARCH_SEED=$(SEED) HYDRASCALE_SEARCH_SHARD=$(SHARD) \
-	  $(STAGE) search $(CARGO_TEST) --test search --test scenarios -- --ignored --nocapture no_case_finds
+	  $(STAGE) search $(CARGO_TEST) --profile $(SERIES_PROFILE) --test search -- --ignored --nocapture no_case_finds
 
 # `make unit SEED=N` repeats a run.
 properties: test-build
