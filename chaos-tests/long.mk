@@ -12,6 +12,7 @@
 # make test-chart     install, upgrade, scale and restore the Helm chart on a kubelet in a virtual machine
 # make test-processors  run the releases for amd64 and arm64 on emulated processors, in one cluster with native replicas
 # make cli-targets    check that the command line compiles for macOS and Windows
+# make msrv           check that the server and its tests compile with the minimum supported Rust version
 # make advisories     check the dependencies against RustSec's database; ADVISORY_DB=directory uses a clone of it
 # make simulate       run every command under 2,000 seeds of simulated faults
 # make search         grow each list and string of the inputs, and find those that cost too much
@@ -29,7 +30,7 @@
 
 .PHONY: release-check scenarios test-upgrade crash-loop audit-kills attack chaos-long steady soak test-packages advisories \
   test-chart dist-arm64 test-processors cli-targets simulate search properties planted fuzz reproducible frozen coverage fixtures report \
-  release-scripts
+  release-scripts msrv
 
 CRASH_ROUNDS ?= 200
 export SIMULATION_TIERS := log attacker tailnets netmaps changes careless liveness cluster
@@ -111,6 +112,10 @@ test-processors: test-build dist dist-arm64
 
 cli-targets:
 	@$(STAGE) cli-targets .ci/cli-targets
+
+msrv: setup-build
+	@rust=$$(.ci/tools --path rust-minimum) && PATH=$$rust:$$PATH CARGO_TARGET_DIR=$(HYDRASCALE_TEST_CACHE)/msrv \
+	  $(STAGE) msrv cargo check --locked --workspace --all-targets --keep-going
 
 advisories:
 	@$(STAGE) advisories .ci/advisories $(ADVISORY_DB)
