@@ -17,6 +17,8 @@ use crate::sets::address_set::AddressSet;
 
 /// Steps that it takes to keep one name.
 const NAME_STEPS: usize = 64;
+/// Steps that it takes to describe, sort and compare one assignment.
+const ASSIGNMENT_STEPS: usize = 1024;
 
 /// Access that only the newer policy allows.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -86,7 +88,7 @@ impl Document {
             all.extend(members.iter().map(|user| format!("{:.120} joins {group:.120}", user.text)));
         }
         let mut add = |holders: &[LocatedSelector], verb: &str, object: &str| {
-            meter.add(holders.len() * NAME_STEPS * 4);
+            meter.add(holders.len() * ASSIGNMENT_STEPS);
             for holder in holders.iter().take_while(|_| !meter.is_exceeded()) {
                 all.insert(format!("{:.120} {verb} {object:.120}", holder.text));
             }

@@ -18,6 +18,8 @@ use crate::sets::node_set::NodeSet;
 
 /// Steps that it takes to find and keep one holder.
 const HOLDER_STEPS: usize = 48;
+/// Steps that it takes to follow one link in a chain of tags that own each other.
+const LINK_STEPS: usize = 256;
 
 /// Something that can be obtained without a change of the policy.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -118,6 +120,7 @@ impl Engine {
         let mut seen = BTreeSet::from([tag]);
         let mut pending = vec![tag];
         while let Some(next) = pending.pop().filter(|_| !meter.is_exceeded()) {
+            meter.add(LINK_STEPS);
             for owner in self.document.names.tag_owners.get(next).into_iter().flatten() {
                 holders.extend(self.holders(&owner.selector, state, meter));
                 if let Selector::Tag(parent) = &owner.selector
