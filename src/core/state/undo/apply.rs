@@ -5,7 +5,7 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, FieldKind, JournalRow, Refusal, RefusalCode, Undo};
 use hydrascale_types::{NodeId, UserId};
 
-use super::fields::{Field, Object, dns_parts, former};
+use super::fields::{Field, Object, comparable_former, dns_parts, former};
 use super::{Key, is_deletion, policy};
 use crate::apply::commands::Right;
 use crate::apply::result::{OpResult, done, forbidden, invalid, refuse};
@@ -96,7 +96,7 @@ impl Txn<'_> {
         // Logins and the policy change these too, so their handlers revert what is left of the change.
         if !matches!(field.kind, FieldKind::NodeExpiry | FieldKind::NodeRoutes) {
             let current = self.read_fields(&self.state, object).0.remove(&field);
-            if current == change.before || is_deletion(change) && current.is_some() {
+            if current == comparable_former(change) || is_deletion(change) && current.is_some() {
                 return Ok(false);
             } else if current != change.after {
                 return Err(conflict(reason::undo_changed_later()));

@@ -230,6 +230,14 @@ pub(super) fn former<M: Message + Default>(change: &JournalRow) -> Option<M> {
     M::decode(change.before.clone()?).ok()
 }
 
+/// Returns the encoded value before a change, without the choice of routes that is saved with an owner.
+pub(super) fn comparable_former(change: &JournalRow) -> Option<Bytes> {
+    if change.kind() != FieldKind::NodeOwner {
+        return change.before.clone();
+    }
+    former::<NodeRow>(change).map(|owner| encode(&NodeRow { routes_set_under: 0, ..owner }))
+}
+
 /// Returns the values before and after a change of a field that is stored as a [`NodeRow`].
 pub(super) fn node_values(change: &JournalRow) -> [NodeRow; 2] {
     [&change.before, &change.after]

@@ -156,13 +156,18 @@ impl Txn<'_> {
     }
 
     pub(super) fn restore_owner(&mut self, id: NodeId, owner: NodeRow) -> Result<(), Refusal> {
+        // After any other change of the owner, the policy approves withdrawn routes again.
+        let is_in_force = |version: &u64| {
+            *version == self.state.current_policy_version()
+                || self.state.is_rolled_back_to(*version)
+        };
+        let choices = [owner.routes_set_under, self.existing_node(id)?.routes_set_under];
+        let routes_set_under =
+            choices.into_iter().find(is_in_force).unwrap_or(owner.routes_set_under);
         self.set_owner(id, owner)?;
         self.hold_nodes_beyond_creators(&[id]);
-        // After any other change of the owner, the policy approves withdrawn routes again.
         let node = self.existing_node(id)?;
-        if node.withdrawn_routes.iter().any(|route| node.hostinfo.advertises(route)) {
-            self.put_node(Node { routes_set_under: self.state.current_policy_version(), ..node });
-        }
+        self.put_node(Node { routes_set_under, ..node });
         Ok(())
     }
 

@@ -251,6 +251,12 @@ fn complete(mut change: JournalRow, before: &State, after: &State) -> Option<Jou
             return None;
         }
         FieldKind::NodeAddress if change.before.is_none() => return None,
+        // A new owner ends an administrator's choice of routes.
+        FieldKind::NodeOwner => {
+            let [mut owner, _] = node_values(&change);
+            owner.routes_set_under = before.node(node_id)?.routes_set_under;
+            change.before = Some(encode(&owner));
+        }
         FieldKind::NodeExpiry => {
             // A disabled expiry outlasts an absent one, which the next login may replace.
             let [old, new] = node_values(&change).map(|row| match row.expires_at_ms {

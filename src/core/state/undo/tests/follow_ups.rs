@@ -62,6 +62,18 @@ fn undoing_a_policy_together_with_its_rollback_approves_no_route() {
     assert!(node(&net, 1).approved_routes.is_empty());
 }
 
+#[test]
+fn undoing_a_new_owner_does_not_let_the_policy_approve_a_replaced_route() {
+    let mut net = tailnet();
+    net.ok(op::set_policy("{}"));
+    net.ok(op::report_hostinfo(1, r#"{"RoutableIPs": ["10.0.0.0/24"]}"#));
+    net.ok(op::set_routes(1, &["10.0.0.0/24"]));
+    net.ok(op::set_routes(1, &["10.0.0.0/16"]));
+    let changes = change(&mut net, op::set_tags(1, &["tag:a"]));
+    undo(&mut net, ADMIN, &changes);
+    assert_eq!(node(&net, 1).routes_set_under, net.state.current_policy_version());
+}
+
 /// Returns the changes of a policy that approves a route of node 1, and of its rollback to `text`.
 fn approve_and_roll_back(net: &mut Tailnet, text: &str) -> [Vec<u64>; 2] {
     net.ok(op::report_hostinfo(1, r#"{"RoutableIPs": ["10.0.0.0/24"]}"#));
