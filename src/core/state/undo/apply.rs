@@ -24,11 +24,13 @@ impl Txn<'_> {
         if op.changes.is_empty() {
             return Err(invalid(reason::undo_empty()));
         }
+        let before = State::clone(&self.state);
         let of_policy = self.revert_policy(op)?;
         for id in op.changes.iter().filter(|id| !of_policy.contains(*id)) {
             self.work.check()?;
             self.revert_change(*id)?;
         }
+        self.backdate_kept_approvals(&before)?;
         Ok(done(0))
     }
 

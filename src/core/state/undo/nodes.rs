@@ -15,6 +15,7 @@ use crate::apply::txn::Txn;
 use crate::rights::caller::require;
 use crate::rights::{Area, Rights};
 use crate::tables::Codec;
+use crate::tables::difference::changed_keys;
 use crate::tables::index::addresses;
 use crate::{Approval, AttributeKind, Name, Node, PathsVersion, Service, State, reason};
 
@@ -263,6 +264,29 @@ impl Txn<'_> {
         }
         if self.existing_node(old.id)?.approved_routes != node.approved_routes {
             self.put_node(node);
+        }
+        Ok(())
+    }
+
+    /// Attributes the routes that an undo has withdrawn and approved again to the policy that it
+    /// restores. They are not new, so a rollback of the undo's own version must not withdraw them.
+    pub(super) fn backdate_kept_approvals(&mut self, before: &State) -> Result<(), Refusal> {
+        let current = self.state.current_policy_version();
+        let rollback = self.state.policy().filter(|_| current != before.current_policy_version());
+        let Some(restored) = rollback.and_then(|policy| policy.restores) else { return Ok(()) };
+        let changed = Vec::from_iter(changed_keys(&before.nodes, &self.state.nodes));
+        for id in changed {
+            let Some((old, new)) = before.node(id).zip(self.state.node(id)) else { continue };
+            let mut auto_approved = new.auto_approved.clone();
+            for (route, version) in &mut auto_approved {
+                if *version == current && old.has_approved(route) {
+                    *version = restored;
+                }
+            }
+            if auto_approved != new.auto_approved {
+                let node = self.existing_node(id)?;
+                self.put_node(Node { auto_approved, ..node });
+            }
         }
         Ok(())
     }

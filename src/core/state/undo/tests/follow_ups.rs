@@ -74,6 +74,19 @@ fn undoing_a_new_owner_does_not_let_the_policy_approve_a_replaced_route() {
     assert_eq!(node(&net, 1).routes_set_under, net.state.current_policy_version());
 }
 
+#[test]
+fn undoing_an_undo_keeps_a_route_that_was_approved_before_and_after_it() {
+    let mut net = tailnet();
+    let [_, mut changes] = approve_and_roll_back(&mut net, "{ }");
+    changes.extend(change(&mut net, op::set_routes(1, &["10.0.0.0/24"])));
+    assert!(undo(&mut net, ADMIN, &changes).conflicts.is_empty());
+    let of_undo = last_changes(&net);
+    undo(&mut net, ADMIN, &of_undo);
+    let (router, policy) = (node(&net, 1), net.state.policy().unwrap());
+    assert_eq!(router.auto_approved.len(), 1);
+    assert!(!router.auto_approved.values().any(|version| policy.reverts(*version)));
+}
+
 /// Returns the changes of a policy that approves a route of node 1, and of its rollback to `text`.
 fn approve_and_roll_back(net: &mut Tailnet, text: &str) -> [Vec<u64>; 2] {
     net.ok(op::report_hostinfo(1, r#"{"RoutableIPs": ["10.0.0.0/24"]}"#));
