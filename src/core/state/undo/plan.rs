@@ -8,6 +8,7 @@ use hydrascale_proto::state::v1::{
     Caller, FieldKind, JournalRow, PolicyReferences, Quota, Refusal, RefusalCode, Undo,
 };
 use hydrascale_types::{NodeId, NodeKey, Timestamp};
+use ipnet::IpNet;
 
 use super::apply::conflict;
 use super::fields::{Field, node_values};
@@ -83,7 +84,8 @@ impl State {
             .filter(|id| !planner.refused.contains_key(id))
             .collect();
         planner.revert(&open);
-        planner.revert(&follow_ups(self, &planner.commands));
+        let automatic = follow_ups(self, &planner.txn.state, &planner.commands);
+        planner.revert(&automatic);
         Ok(planner.finish(self))
     }
 }
@@ -236,7 +238,7 @@ fn changes_of<'a>(state: &'a State, commands: &'a [Undo]) -> impl Iterator<Item 
 }
 
 /// Returns the automatic changes that came after one of their causes, which the commands revert.
-fn follow_ups(state: &State, commands: &[Undo]) -> BTreeSet<u64> {
+fn follow_ups(state: &State, after: &State, commands: &[Undo]) -> BTreeSet<u64> {
     let reverted = BTreeSet::from_iter(changes_of(state, commands).map(|change| change.id));
     let policies = changes_of(state, commands).filter(|change| change.kind() == FieldKind::Policy);
     let oldest_policy = policies.map(|change| change.id).min();
@@ -253,12 +255,24 @@ fn follow_ups(state: &State, commands: &[Undo]) -> BTreeSet<u64> {
             // A later rollback may have withdrawn what a reverted policy had approved.
             found.extend(follows_oldest_policy.then_some(change.id));
         } else if change.is_automatic
-            && causes(state, change).iter().any(|cause| earlier.contains(cause))
+            && !earlier.is_empty()
+            && (causes(state, change).iter().any(|cause| earlier.contains(cause))
+                || approves_restored_address(change, state, after))
         {
             found.insert(change.id);
         }
     }
     found
+}
+
+/// Returns true if a change has approved a route to addresses that the undo gives back to nodes or services.
+fn approves_restored_address(change: &JournalRow, before: &State, after: &State) -> bool {
+    if change.kind() != FieldKind::NodeRoutes {
+        return false;
+    }
+    let [_, added] = node_values(change);
+    let mut routes = added.approved_routes.iter().filter_map(|route| route.parse::<IpNet>().ok());
+    routes.any(|route| after.carried_by(route).is_empty() && !before.carried_by(route).is_empty())
 }
 
 fn is_withdrawal_by_rollback(change: &JournalRow) -> bool {

@@ -87,6 +87,26 @@ fn undoing_an_undo_keeps_a_route_that_was_approved_before_and_after_it() {
     assert!(!router.auto_approved.values().any(|version| policy.reverts(*version)));
 }
 
+#[test]
+fn restoring_a_node_withdraws_the_route_that_was_approved_for_its_address() {
+    let mut net = tailnet();
+    net.ok(op::set_policy("{}"));
+    let route = format!("{}/32", node(&net, 2).ipv4.unwrap());
+    net.ok(op::report_hostinfo(1, &format!(r#"{{"RoutableIPs": ["{route}"]}}"#)));
+    let changes = change(&mut net, op::delete_node(2));
+    net.ok(v1::ApproveRoutes {
+        node_id: 1,
+        user_id: Some(1),
+        routes: vec![route],
+        policy_version: 1,
+        revertible: true,
+        ..Default::default()
+    });
+    assert_eq!(node(&net, 1).approved_routes.len(), 1);
+    assert_eq!(undo(&mut net, ADMIN, &changes).nodes, [NodeId(2)]);
+    assert!(node(&net, 1).approved_routes.is_empty());
+}
+
 /// Returns the changes of a policy that approves a route of node 1, and of its rollback to `text`.
 fn approve_and_roll_back(net: &mut Tailnet, text: &str) -> [Vec<u64>; 2] {
     net.ok(op::report_hostinfo(1, r#"{"RoutableIPs": ["10.0.0.0/24"]}"#));
