@@ -48,11 +48,13 @@ struct RouteApprover {
     permissions: Option<Permissions>,
     /// Nodes to check.
     due: BTreeSet<NodeId>,
+    /// Nodes to check again when a node or a service may have released an address.
+    waiting: BTreeSet<NodeId>,
 }
 
 impl RouteApprover {
     const fn new(cluster: Cluster) -> Self {
-        Self { cluster, permissions: None, due: BTreeSet::new() }
+        Self { cluster, permissions: None, due: BTreeSet::new(), waiting: BTreeSet::new() }
     }
 
     async fn run(mut self) {
@@ -87,6 +89,9 @@ impl RouteApprover {
                 let nodes = change.nodes.iter();
                 let concerned = nodes.filter(|(_, change)| concerns(change));
                 self.due.extend(concerned.map(|(id, _)| *id));
+                if change.services || change.nodes.values().any(|node| node.removed || node.full) {
+                    self.due.extend(std::mem::take(&mut self.waiting));
+                }
             }
             AppliedChange::Change(_) => {}
         }
@@ -123,6 +128,9 @@ impl RouteApprover {
         while proposals.len() < IN_FLIGHT_MAX
             && let Some(id) = self.due.pop_first()
         {
+            if state.node(id).is_some_and(|node| has_unapproved_tailnet_route(&state, node)) {
+                self.waiting.insert(id);
+            }
             let permissions = self.permissions.as_ref();
             let proposal = state
                 .node(id)
@@ -140,6 +148,13 @@ impl RouteApprover {
 const fn concerns(change: &NodeChange) -> bool {
     let of_connector = change.hostinfo || change.details || change.attributes || change.online;
     change.added || change.routes || change.full || of_connector
+}
+
+/// The policy does not approve such a route while nodes or services have all of its addresses.
+fn has_unapproved_tailnet_route(state: &State, node: &Node) -> bool {
+    node.hostinfo.routable_ips.iter().any(|route| {
+        state.is_tailnet_route(*route) && node.approved_routes.binary_search(route).is_err()
+    })
 }
 
 /// Returns the automatic approvals of the policy in force; none if this version cannot parse it.

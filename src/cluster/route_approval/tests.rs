@@ -86,6 +86,22 @@ async fn routes_are_approved_at_registration_when_advertised_later_and_for_new_t
 }
 
 #[tokio::test]
+async fn a_route_is_approved_once_its_address_is_released() {
+    let mut approver = Approver::new().await;
+    let holder = approver.router(1, "[]").await;
+    let address = approver.cluster.state().node(NodeId(holder)).unwrap().ipv4.unwrap();
+    let route = format!("{address}/32");
+    approver.policy(&POLICY.replace("10.0.0.0/8", &route)).await;
+    let router = approver.router(2, &format!(r#"["{route}"]"#)).await;
+    // Nodes are checked in order, so this approval follows the check of the router.
+    let exit_node = approver.router(3, r#"["0.0.0.0/0","::/0"]"#).await;
+    approver.wait_for(exit_node, &["0.0.0.0/0", "::/0"]).await;
+    assert!(approver.approved(router).is_empty());
+    approver.cluster.ok(op::delete_node(holder)).await;
+    approver.wait_for(router, &[route.as_str()]).await;
+}
+
+#[tokio::test]
 async fn a_new_policy_or_user_approves_what_was_advertised_before() {
     let mut approver = Approver::new().await;
     let many: Vec<u64> = {
