@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use hydrascale_policy::references;
 use hydrascale_proto::state::v1::Caller;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_state::settings::Setting;
 use hydrascale_state::{Obstacle, State, UndoRequest};
 
 use super::world::{Snapshot, World};
@@ -95,7 +96,12 @@ fn was_beyond_limit(obstacle: &Obstacle, before: &State) -> bool {
             }
         }
         // The undo restores the former limit first, and compares the former value with it.
-        "setting_beyond_limit" => true,
+        "setting_beyond_limit" => {
+            let [key, _, limit] = obstacle.refusal.arguments.as_slice() else { return false };
+            Setting::from_key(key).is_some_and(|setting| {
+                before.setting_limit(setting).is_some_and(|former| setting.format(former) == *limit)
+            })
+        }
         _ => false,
     }
 }
