@@ -82,6 +82,7 @@ impl Txn<'_> {
         settings_of(&entry)?;
         let quotas = std::mem::take(&mut entry.quotas);
         set_quotas(&mut entry, &quotas)?;
+        check_size(&entry)?;
         for provider in std::mem::take(&mut entry.providers) {
             put_provider(&mut entry, &provider)?;
         }
@@ -138,9 +139,7 @@ impl Txn<'_> {
 
     fn put_tailnet_entry(&mut self, entry: TailnetEntry) -> OpResult {
         names::check_text(&entry.display_name)?;
-        if entry.encoded_len() > ENTRY_BYTES_MAX {
-            return Err(invalid(reason::tailnet_entry_too_long(ENTRY_BYTES_MAX)));
-        }
+        check_size(&entry)?;
         let id = entry.id;
         self.put(entry);
         Ok(done(id))
@@ -212,6 +211,13 @@ fn set_quotas(entry: &mut TailnetEntry, values: &[QuotaValue]) -> Result<(), Ref
         entry.quotas.push(QuotaValue { quota: quota.into(), max: value.max });
     }
     entry.quotas.sort_by_key(|limit| limit.quota);
+    Ok(())
+}
+
+fn check_size(entry: &TailnetEntry) -> Result<(), Refusal> {
+    if entry.encoded_len() > ENTRY_BYTES_MAX {
+        return Err(invalid(reason::tailnet_entry_too_long(ENTRY_BYTES_MAX)));
+    }
     Ok(())
 }
 
