@@ -230,8 +230,8 @@ fn put_provider(entry: &mut TailnetEntry, provider: &TailnetProvider) -> Result<
     let groups = provider.roles.iter().flat_map(|role| &role.groups);
     let mut texts = lists.into_iter().flatten().chain(groups).chain([&provider.name]);
     texts.try_for_each(|text| names::check_text(text))?;
-    entry.providers.retain(|other| other.name != provider.name);
-    entry.providers.push(provider.clone());
-    entry.providers.sort_by(|one, other| one.name.cmp(&other.name));
+    let start = entry.providers.partition_point(|other| other.name < provider.name);
+    let end = entry.providers.partition_point(|other| other.name <= provider.name);
+    entry.providers.splice(start..end, [provider.clone()]);
     Ok(())
 }
