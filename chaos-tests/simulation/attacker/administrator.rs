@@ -154,7 +154,8 @@ impl World {
             }
             1 => {
                 // Also names that look as if the host name had led to them.
-                let label = format!("{}-{node}0", self.dice.of(&[&old.hostname, "quarantine"]));
+                let label =
+                    format!("{}-{node}0", self.dice.of(&[old.hostname.as_str(), "quarantine"]));
                 let request = format!("POST /v1/node/{node}/rename/{label}");
                 (request, Decision::Named(node, label))
             }
