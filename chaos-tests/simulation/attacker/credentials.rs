@@ -157,7 +157,9 @@ impl Oracle {
             let has_lost_host =
                 hosts.into_iter().any(|id| change.before.node(*id) != change.after.node(*id));
             require!(
-                owns(None, &service.tags) || has_lost_host,
+                owns(None, &service.tags)
+                    || has_lost_host
+                    || self.deletions.only_restores_refusals(change, &service.name),
                 "limit: {} is outside it",
                 service.name
             );

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use hydrascale_state::{Node, State};
+use hydrascale_state::{Node, Service, State};
 use hydrascale_types::NodeId;
 
 use super::oracle::{Change, Kind, Oracle, Violation, require};
@@ -14,6 +14,23 @@ pub(super) struct Deletions {
     /// Each node as it was before its last deletion.
     pub(super) nodes: BTreeMap<NodeId, Arc<Node>>,
     permanent: BTreeSet<NodeId>,
+    /// Services that each node was not allowed to host before its last deletion.
+    refusals: BTreeMap<NodeId, BTreeSet<String>>,
+}
+
+impl Deletions {
+    /// Returns true if the only change to a service is that restored nodes are refused again.
+    pub(super) fn only_restores_refusals(&self, change: &Change<'_>, name: &str) -> bool {
+        let Some(old) = change.before.services().get(name) else { return false };
+        let mut expected = Service::clone(old);
+        for (id, services) in &self.refusals {
+            let is_restored = change.before.node(*id).is_none() && change.after.node(*id).is_some();
+            if is_restored && services.contains(name) {
+                expected.decisions.insert(*id, false);
+            }
+        }
+        change.after.services().get(name).is_some_and(|new| **new == expected)
+    }
 }
 
 impl Oracle {
@@ -21,6 +38,7 @@ impl Oracle {
     pub(super) fn check_undo(&mut self, change: &Change<'_>, text: &str) -> Result<(), Violation> {
         for node in change.before.nodes().filter(|node| change.after.node(node.id).is_none()) {
             self.deletions.nodes.insert(node.id, Arc::clone(node));
+            self.deletions.refusals.insert(node.id, refusals_of(change.before, node.id));
             if node.ephemeral
                 || matches!(change.kind, Kind::Client)
                 || text.contains("DELETE /v1/me/")
@@ -87,6 +105,12 @@ impl Oracle {
         }
         Ok(())
     }
+}
+
+fn refusals_of(state: &State, id: NodeId) -> BTreeSet<String> {
+    let refusing =
+        state.services().iter().filter(|service| service.decisions.get(&id) == Some(&false));
+    refusing.map(|service| service.name.clone()).collect()
 }
 
 fn has_no_more(node: &Node, old: &Node) -> bool {
