@@ -47,11 +47,27 @@ impl Oracle {
     /// Checks a request that needs no scope.
     fn check_own_nodes(&mut self, change: &Change<'_>) -> Result<(), Violation> {
         for node in changed(change, State::nodes) {
-            let is_own = node.user_id.is_some() && node.user_id == self.given.person;
-            require!(is_own, "own nodes: node {} has changed without a scope", node.id);
+            let is_allowed = self.is_own_node(node) || self.is_deleted_with_own_node(node, change);
+            require!(is_allowed, "own nodes: node {} has changed without a scope", node.id);
             self.count("changes of own nodes");
         }
         Ok(())
+    }
+
+    fn is_own_node(&self, node: &Node) -> bool {
+        node.user_id.is_some() && node.user_id == self.given.person
+    }
+
+    /// Returns true if the attacker may delete any node, and has removed its own from this device.
+    fn is_deleted_with_own_node(&self, node: &Node, change: &Change<'_>) -> bool {
+        let (before, after) = (change.before, change.after);
+        let is_cause = |own: &Node| {
+            self.is_own_node(own) && own.machine_key == node.machine_key && after.is_stolen(own.id)
+        };
+        self.given.administers("devices:core")
+            && after.node(node.id).is_none()
+            && (before.nodes().any(|own| is_cause(own))
+                || before.deleted_nodes().any(|own| is_cause(&own.row)))
     }
 
     /// Checks a node that passes the rule for the requestable group.
