@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
+use futures::FutureExt;
 use hydrascale_runtime::chain;
 use tempfile::TempDir;
 use tokio::time::timeout;
@@ -119,6 +120,21 @@ async fn a_state_that_differs_alerts_all_and_halts_only_against_an_agreeing_majo
     assert_eq!(halted.replica().core().fatal.reported(), None);
     halted.stop().await;
     assert!(refusal(halted).await.contains("differs"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_halted_replica_does_not_retry_requests_in_a_busy_loop() {
+    let mut cluster = TestCluster::three().await;
+    let id = cluster.replicas[2].id();
+    cluster.replicas[2].stop().await;
+    falsify(&cluster.replicas[2]);
+    cluster.replicas[2].start().await;
+    let has_halted = |now: &Status| now.member(id).is_some_and(|member| member.halted);
+    cluster.until_all("the halted replica", has_halted).await;
+    let core = cluster.replicas[2].replica().core();
+    let pauses = |_| core.await_other_leader(core.leader(), TIMEOUT).now_or_never().is_none();
+    // On a busy machine, a single pause can elapse before it is polled.
+    assert!((0..10).any(pauses));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

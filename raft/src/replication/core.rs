@@ -182,11 +182,10 @@ impl Core {
         let until = tokio::time::Instant::now() + timeout;
         let other =
             |now: &ServerMetrics| now.current_leader.is_some() && now.current_leader != than;
-        if self.wait_server(other, timeout).await.is_none() {
-            // `wait_server` returns at once when consensus has ended; a caller that retries in a
-            // loop must still pause.
-            let rest = tokio::time::sleep_until(until);
-            self.stopping.run_until_cancelled(rest).await;
+        if self.wait_server(other, timeout).await.is_none() || self.leader().is_none() {
+            // When consensus has ended, `wait_server` returns at once, and the metrics of a halted
+            // replica still name its last leader. A caller that retries in a loop must pause anyway.
+            tokio::time::sleep_until(until).await;
         }
     }
 
