@@ -81,7 +81,10 @@ fn check_stored_bytes(old: &State, new: &State) -> Result<(), String> {
     };
     let counts =
         |state: &State| [state.node_count(), state.users().count(), state.pre_auth_keys().count()];
+    // A new object can take the place of an API key. Its creator row may still raise the usage,
+    // because that table is exempt from the quota.
     let has_grown = counts(new) != counts(old)
+        && new.api_keys().count() >= old.api_keys().count()
         && counts(new).into_iter().zip(counts(old)).all(|(after, before)| after >= before);
     // An import can make room for a new object by shrinking others.
     let needs_room = new.usage(Quota::StoredBytes) > old.usage(Quota::StoredBytes);
