@@ -106,7 +106,8 @@ impl Run {
         self.store.write(&applied.writes);
         let checked = invariants::check(&self.tailnets, &after, tailnet, &applied, &self.store);
         checked.map_err(|violation| {
-            format!("{violation}; after command {index} in tailnet {tailnet}")
+            let name = command_name(&command);
+            format!("{violation}; after command {index} ({name}) in tailnet {tailnet}")
         })?;
         let closed = after.iter().filter(|other| other.is_closed()).map(|other| other.node_count());
         self.count("nodes of closed tailnets", closed.sum());
@@ -214,6 +215,19 @@ impl Run {
             *self.counts.entry(name.to_owned()).or_default() += number as u64;
         }
     }
+}
+
+/// Returns the name of a command's operation, or the names of all operations in a batch.
+fn command_name(command: &Command) -> String {
+    if let Some(Op::Audited(audited)) = &command.op
+        && let Some(inner) = &audited.command
+    {
+        return command_name(inner);
+    }
+    if let Some(Op::Batch(batch)) = &command.op {
+        return Vec::from_iter(batch.commands.iter().map(command_name)).join(", ");
+    }
+    command.op.as_ref().map_or("empty", Op::name).to_owned()
 }
 
 fn has_refusal(outcome: &Outcome, reason: &str) -> bool {
