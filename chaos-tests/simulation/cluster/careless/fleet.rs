@@ -217,6 +217,7 @@ impl Fleet {
                 was_ready: process.was_ready,
                 yields: cluster.halted().filter(|_| replica.halted().is_none()),
                 conflicts: cluster.conflict_count(),
+                impersonated: Vec::new(),
             });
         }
         views

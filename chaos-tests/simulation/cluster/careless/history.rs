@@ -54,6 +54,8 @@ pub(super) struct ClusterHistory {
     /// True if an old directory has run while no majority of original ones did. It may then have been
     /// part of a quorum, and no protocol can keep all writes.
     pub(super) has_lost_majority: bool,
+    /// For each replica, the replicas whose copy could reach it while the original could not.
+    pub(super) impersonated: BTreeMap<ReplicaId, BTreeSet<ReplicaId>>,
 }
 
 /// A user's attempt to delete a node. Each attempt is for another node.
@@ -68,6 +70,21 @@ pub(super) struct Revocation {
 }
 
 impl History {
+    /// Records the copies that could pass for their originals, and adds all such cases to the views.
+    pub(super) fn note_impersonations(&mut self, views: &mut [View]) {
+        for index in 0..views.len() {
+            let view = &views[index];
+            if view.is_original()
+                && let Some(cluster) = self.clusters.get_mut(&view.cluster)
+            {
+                let ids = cluster.impersonated.entry(view.status.replica_id).or_default();
+                let copies = views.iter().filter(|other| view.meets_only_copy(other, views));
+                ids.extend(copies.map(|copy| copy.status.replica_id));
+                views[index].impersonated = ids.iter().copied().collect();
+            }
+        }
+    }
+
     /// Returns the revocations that were sent to a cluster.
     pub(super) fn sent_to(&self, cluster: &str) -> Vec<&Revocation> {
         self.revocations.iter().filter(|revocation| revocation.cluster == cluster).collect()

@@ -47,7 +47,8 @@ impl Observer {
     }
 
     /// Records new observations, and checks them.
-    pub(super) fn observe(&mut self, views: Vec<View>) {
+    pub(super) fn observe(&mut self, mut views: Vec<View>) {
+        self.history.note_impersonations(&mut views);
         for view in &views {
             self.log_change(view);
             self.track(view, &views);

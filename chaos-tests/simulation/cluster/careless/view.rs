@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use hydrascale_raft::Status;
 use hydrascale_state::State;
+use hydrascale_types::ReplicaId;
 
 use super::fleet::Zone;
 use super::history::Revocation;
@@ -30,6 +31,8 @@ pub(super) struct View {
     pub(super) yields: Option<String>,
     /// Number of other clusters that it reports.
     pub(super) conflicts: usize,
+    /// Replicas whose copy could reach it while the original could not. Set by the observer.
+    pub(super) impersonated: Vec<ReplicaId>,
 }
 
 impl View {
@@ -59,10 +62,28 @@ impl View {
             .collect()
     }
 
+    /// Returns true if `other` is a copy that can reach it while the original cannot.
+    pub(super) fn meets_only_copy(&self, other: &Self, all: &[Self]) -> bool {
+        let id = other.status.replica_id;
+        other.cluster == self.cluster
+            && other.is_isolated == self.is_isolated
+            && Zone::of(other.host) != Zone::Fenced
+            && self.originals(all).iter().all(|original| original.status.replica_id != id)
+    }
+
+    /// Returns true if it took a copy for a restart of `other`, and now reports `other` as rolled back.
+    fn has_displaced(&self, other: &Self) -> bool {
+        let id = other.status.replica_id;
+        self.impersonated.contains(&id)
+            && self.status.member(id).is_some_and(|member| member.went_back)
+    }
+
     /// Returns true if it is one of a connected majority of original voters that meet `condition`.
     pub(super) fn is_in_majority(&self, all: &[Self], condition: fn(&Self) -> bool) -> bool {
         let is_voter = |view: &Self| {
             condition(view)
+                && !self.has_displaced(view)
+                && !view.has_displaced(self)
                 && view.status.membership_index == self.status.membership_index
                 && self.status.member(view.status.replica_id).is_some_and(|member| member.voter)
         };
