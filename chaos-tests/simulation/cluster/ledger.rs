@@ -45,7 +45,9 @@ pub(crate) struct Ledger {
 }
 
 struct Committed {
-    entry: Entry,
+    ctx: hydrascale_state::ApplyContext,
+    /// `None` for a command of an additional tailnet, which background tasks propose.
+    op: Option<Op>,
     tag: usize,
     writes: Vec<RowWrite>,
     outcome: Bytes,
@@ -85,7 +87,8 @@ impl Ledger {
     }
 
     pub(super) fn log(&self) -> Vec<Entry> {
-        self.entries.values().map(|one| one.entry.clone()).collect()
+        let entry = |one: &Committed| Some(Entry { ctx: one.ctx, op: one.op.clone()? });
+        self.entries.values().filter_map(entry).collect()
     }
 
     pub(super) fn begin_fault(&mut self) {
@@ -152,21 +155,16 @@ impl Ledger {
             level: ctx.level,
         };
         if index > self.newest().0 {
-            let op = pb::Command::decode(command)
-                .ok()
-                .and_then(|one| one.op)
-                .expect("the state machine has applied it");
-            // The tier `tailnets` checks these rows. Here they only have to be equal on all replicas.
-            let additional = effects.writes.iter().filter(|write| is_of_additional_tailnet(write));
-            self.commit(Entry { ctx, op }, tag, additional.cloned().collect());
+            let command = pb::Command::decode(command).expect("the state machine has applied it");
+            self.commit(ctx, command.op, tag, effects);
         }
         let is_equal = self.entries.get(&index).is_some_and(|first| {
-            (first.entry.ctx, first.tag) == (ctx, tag)
+            (first.ctx, first.tag) == (ctx, tag)
                 && first.writes == effects.writes
                 && first.outcome == effects.outcome
         });
         if !is_equal && !self.is_log_wrong {
-            let first = self.entries.get(&index).map(|first| (first.tag, first.entry.ctx));
+            let first = self.entries.get(&index).map(|first| (first.tag, first.ctx));
             violation(format!(
                 "equal state at equal index: proposal {tag} with {ctx:?} differs from the first \
                  apply of this index, {first:?}, or has other effects"
@@ -174,16 +172,17 @@ impl Ledger {
         }
     }
 
-    fn commit(&mut self, entry: Entry, tag: usize, additional_writes: Vec<RowWrite>) {
-        let index = entry.ctx.index;
-        note(&[7, index, tag as u64, entry.op.encoded_len() as u64]);
-        check_time(&entry);
-        if self
-            .entries
-            .values()
-            .next_back()
-            .is_some_and(|last| last.entry.ctx.level < entry.ctx.level)
-        {
+    fn commit(
+        &mut self,
+        ctx: hydrascale_state::ApplyContext,
+        op: Option<Op>,
+        tag: usize,
+        effects: &Effects,
+    ) {
+        let index = ctx.index;
+        note(&[7, index, tag as u64, op.as_ref().map_or(0, Op::encoded_len) as u64]);
+        check_time(&ctx);
+        if self.entries.values().next_back().is_some_and(|last| last.ctx.level < ctx.level) {
             count("feature levels raised");
         }
         let proposal = &mut self.proposals[tag];
@@ -193,11 +192,25 @@ impl Ledger {
             ));
         }
         proposal.check_failure(tag);
-        if self.faults > 0 || self.healed_at > proposal.proposed_at {
+        // The tier `tailnets` checks additional tailnets. Here they only have to be equal on all replicas.
+        let (mut writes, outcome) = match op.clone() {
+            Some(op) => self.replay(&Entry { ctx, op }, tag),
+            None => (Vec::new(), effects.outcome.clone()),
+        };
+        writes
+            .extend(effects.writes.iter().filter(|write| is_of_additional_tailnet(write)).cloned());
+        let state = Arc::new(self.run.state().clone());
+        let committed = Committed { ctx, op, tag, writes, outcome, state, applied_at: passed() };
+        self.entries.insert(index, committed);
+    }
+
+    /// Applies an entry of the first tailnet to the ledger's state; returns its writes and outcome.
+    fn replay(&mut self, entry: &Entry, tag: usize) -> (Vec<RowWrite>, Bytes) {
+        if self.faults > 0 || self.healed_at > self.proposals[tag].proposed_at {
             self.coverage.record_in_flight(&entry.op);
         }
         self.note_actors(&entry.op);
-        let (writes, outcome) = match self.run.apply(&entry) {
+        match self.run.apply(entry) {
             Ok(applied) => {
                 self.coverage.record(&entry.op, &applied.outcome);
                 (applied.writes, encode_outcome(applied.outcome))
@@ -207,16 +220,7 @@ impl Ledger {
                 self.is_log_wrong = true;
                 Default::default()
             }
-        };
-        let committed = Committed {
-            entry,
-            tag,
-            writes: [writes, additional_writes].concat(),
-            outcome,
-            state: Arc::new(self.run.state().clone()),
-            applied_at: passed(),
-        };
-        self.entries.insert(index, committed);
+        }
     }
 
     fn note_actors(&mut self, op: &Op) {
@@ -237,7 +241,7 @@ impl Ledger {
     pub(super) fn outcomes(&self, since: u64, is_meant: impl Fn(&Op) -> bool) -> Vec<pb::Outcome> {
         let mut found = Vec::new();
         for (_, one) in self.entries.range(since + 1..) {
-            let ops = unbatched(&one.entry.op);
+            let ops = one.op.as_ref().map(unbatched).unwrap_or_default();
             if !ops.iter().any(|op| is_meant(op)) {
                 continue;
             }
@@ -288,13 +292,13 @@ fn is_of_additional_tailnet(write: &RowWrite) -> bool {
     key.starts_with(&[0xff])
 }
 
-fn check_time(entry: &Entry) {
+fn check_time(ctx: &hydrascale_state::ApplyContext) {
     let real = Timestamp::from_unix_ms(CLOCK_MS).saturating_add(passed());
-    let ahead_ms = entry.ctx.now.unix_ms() - real.unix_ms();
+    let ahead_ms = ctx.now.unix_ms() - real.unix_ms();
     if ahead_ms > TIME_AHEAD_MAX_MS {
         violation(format!(
             "cluster time: entry {} is {ahead_ms} ms ahead of the right clocks",
-            entry.ctx.index
+            ctx.index
         ));
     }
 }
