@@ -43,13 +43,15 @@ TEST_BUILD := cargo build --locked --workspace --test scenarios --bin hydrascale
 # The features that the tests select, for a build of the server alone.
 TEST_FEATURES := $(patsubst %,--features hydrascale-%/testing,api cluster config control identity migration netmap raft relay)
 RELEASE_BUILD := cargo build --locked --release --workspace --bin hydrascale
+# The long tests need no server of their own if HYDRASCALE_BIN names one.
+SERVER_TARGET := $(if $(HYDRASCALE_BIN),,--bin hydrascale)
 CARGO_TEST := cargo test --locked --workspace
 # PROFILE=dev measures or attacks the build of the tests instead of a release build.
 ifeq ($(PROFILE),dev)
 PROFILE_BUILD := $(TEST_BUILD)
 PROFILE_DIR := debug
 else ifeq ($(PROFILE),checked)
-PROFILE_BUILD := cargo build --locked --workspace --profile checked --test simulation --bin hydrascale
+PROFILE_BUILD := cargo build --locked --workspace --profile checked --test simulation $(SERVER_TARGET)
 PROFILE_DIR := checked
 else
 PROFILE_BUILD := $(RELEASE_BUILD)

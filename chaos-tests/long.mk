@@ -79,7 +79,7 @@ chaos-long: setup-build
 	@.ci/tools namespace faketime haproxy curl python pebble tailscale porcupine
 	@$(STAGE) porcupine go -C chaos-tests/porcupine test
 	@$(STAGE) chaos-build cargo build --locked --workspace --profile $(SERIES_PROFILE) --test simulation \
-	  --bin hydrascale --bin chaos
+	  $(SERVER_TARGET) --bin chaos
 	@$(STAGE) chaos-long .ci/report $(SERIES_DIR)/chaos long \
 	  --dir $(HYDRASCALE_TEST_CACHE)/chaos-long$(OF_EXECUTABLE) $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED)) \
 	  $(if $(JOBS),--jobs $(JOBS))
