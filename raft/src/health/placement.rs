@@ -9,8 +9,12 @@ use std::time::{Duration, Instant};
 use super::probation::Probation;
 use super::{Evidence, View};
 
-/// Smallest gain per write that is worth a transfer. It exceeds the error of the distances.
+/// Smallest gain per write that is worth a transfer. It exceeds the error of short distances.
 const GAIN_MIN: Duration = Duration::from_millis(10);
+
+/// Smallest gain as a percentage of the write time. On a link with jitter, a probe waits for the
+/// messages before it, so the busy links of whichever voter leads look a little longer.
+const GAIN_PERCENT_MIN: u32 = 8;
 
 /// Comparisons in which another voter must be the better place. Each has new probes.
 const SETTLING_COMPARISONS: u32 = 4;
@@ -97,7 +101,8 @@ impl Comparison {
         // longer timers are expected to wait, even if the leader did not have to just now.
         let is_only_busy = own <= self.scheduling_delay.saturating_mul(4).max(self.slow / 8);
         let gain = own.saturating_sub(self.write_time(best)?);
-        (gain >= GAIN_MIN && !is_only_busy && !self.is_transferring).then_some(best)
+        let is_worthwhile = gain >= GAIN_MIN.max(own / 100 * GAIN_PERCENT_MIN);
+        (is_worthwhile && !is_only_busy && !self.is_transferring).then_some(best)
     }
 
     /// Returns the mean network time of a write through a working voter: a round trip to `leader`,

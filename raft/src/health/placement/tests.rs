@@ -69,6 +69,11 @@ fn leadership_stays_if_the_gain_is_small() {
 }
 
 #[test]
+fn jitter_on_the_links_of_the_leader_does_not_move_leadership_between_equally_distant_voters() {
+    assert_eq!(Cluster::new([141, 143, 131]).successor(A), None);
+}
+
+#[test]
 fn a_leader_that_waits_for_the_processor_moves_only_if_it_is_also_distant() {
     for (round_trips, successor) in [([30, 0, 30], None), (CONTINENTS, Some(A))] {
         let mut cluster = Cluster::new(round_trips);
