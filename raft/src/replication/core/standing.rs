@@ -10,7 +10,9 @@ const EXCLUDED: &str = "the data directory of this replica has a different histo
                         replicas that it reaches, so one side runs on copies, such as clones or \
                         restored snapshots of virtual machines. This replica serves no clients \
                         and keeps its data. Stop the copies, and start each replica with the \
-                        directory that it last used in production";
+                        directory that it last used in production. If the problem remains, replace \
+                        the rejected replica once the others have a quorum, or use `cluster \
+                        recover` if they are lost";
 
 impl Core {
     /// Returns the reason and the remedy while this replica must not serve.
