@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use hydrascale_kit::clients::Tailscaled;
 use hydrascale_kit::cluster::{Options, Tls};
-use hydrascale_kit::fleet::{self, Fleet, Policy, Start};
+use hydrascale_kit::fleet::{self, Fleet, Plan, Policy, Start};
 use hydrascale_kit::program::Program;
 use hydrascale_kit::rest::Rest;
 use hydrascale_kit::tailnet::Tailnet;
@@ -17,6 +17,8 @@ const OFFICIAL_CLIENTS: usize = 3;
 /// Number of requests that the script sends at a time.
 const PARALLEL_REQUESTS: usize = 16;
 const STEP_LIMIT: Duration = Duration::from_secs(60);
+/// Time for which simulated clients retry. The first deleted one must outlast the whole script.
+const RETRY_LIMIT: Duration = Duration::from_secs(600);
 
 pub(crate) async fn few_nodes(context: Context) -> Result<()> {
     Box::pin(delete_and_undo(&context, 30)).await
@@ -30,7 +32,7 @@ async fn delete_and_undo(context: &Context, size: usize) -> Result<()> {
     let options = Options { tls: Tls::Replicas, ..Options::default() };
     let mut tailnet = Tailnet::start_with(context, options).await?;
     let plan = fleet::prepare(&tailnet.cluster, Policy::Isolated, size - OFFICIAL_CLIENTS).await?;
-    let mut fleet = Fleet::new(plan).await?;
+    let mut fleet = Fleet::new(Plan { limit: RETRY_LIMIT, ..plan }).await?;
     fleet.connect(Start { reconnects: true, ..Start::default() }).await;
     let simulated = fleet.nodes().await?;
     fleet.converge().await?;
