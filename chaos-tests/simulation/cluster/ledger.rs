@@ -181,6 +181,7 @@ impl Ledger {
     ) {
         let index = ctx.index;
         note(&[7, index, tag as u64, op.as_ref().map_or(0, Op::encoded_len) as u64]);
+        tracing::debug!(index, at = ?passed(), ?op, "simulation commits a command");
         check_time(&ctx);
         if self.entries.values().next_back().is_some_and(|last| last.ctx.level < ctx.level) {
             count("feature levels raised");
