@@ -56,7 +56,8 @@ impl Credential {
         CONDITIONS.iter().all(|holds| holds(self, state))
     }
 
-    /// Returns false for a pre-auth key of a suspended user.
+    /// Returns false for a pre-auth key of a suspended user. A key with tags keeps working if its
+    /// user only has to log in again.
     fn has_active_owner(&self, state: &State) -> bool {
         let Self::Secret(secret) = self else {
             return true;
@@ -64,7 +65,11 @@ impl Credential {
         let key = state
             .pre_auth_key_by_prefix(secret.prefix())
             .filter(|_| secret.kind() == SecretKind::PreAuthKey);
-        !key.is_some_and(|key| state.is_suspended(key.user_id))
+        let is_signed_out = |id| state.user(id).is_some_and(|user| user.is_signed_out());
+        key.is_none_or(|key| {
+            let owner = key.user_id.filter(|id| !(key.is_tagged() && is_signed_out(*id)));
+            !state.is_suspended(owner)
+        })
     }
 
     fn is_valid_itself(&self, state: &State) -> bool {
