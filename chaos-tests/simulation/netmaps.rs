@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use hydrascale_types::NodeId;
+use hydrascale_types::{NodeId, RegionId};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -24,7 +24,7 @@ use tokio::time::sleep;
 use self::committed::Committed;
 use self::credentials::Uses;
 pub(crate) use self::netmap::includes;
-use self::netmap::{Netmap, Paths};
+use self::netmap::{Netmap, Paths, Viewer};
 pub(crate) use self::services::{Services, config};
 pub(crate) use self::session::{Session, WIDE_WINDOW};
 use crate::cluster::{Replicas, world};
@@ -62,6 +62,8 @@ struct Shared {
     nodes: Mutex<[Option<NodeId>; CLIENTS]>,
     /// Netmap of each client while its map stream is open.
     netmaps: Mutex<[Option<Netmap>; CLIENTS]>,
+    /// Home relays that the clients have reported.
+    homes: Mutex<Vec<(Viewer, RegionId)>>,
     /// True while clients only read their map streams.
     is_quiet: AtomicBool,
 }
@@ -85,6 +87,7 @@ impl Clients {
             uses: Mutex::default(),
             nodes: Mutex::default(),
             netmaps: Mutex::default(),
+            homes: Mutex::default(),
             is_quiet: AtomicBool::new(false),
         });
         let mut tasks = JoinSet::new();

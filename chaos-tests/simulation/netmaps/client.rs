@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use hydrascale_state::State;
 use hydrascale_types::tailcfg::{CURRENT_CAPVER, MapResponse};
-use hydrascale_types::{DiscoKey, Timestamp};
+use hydrascale_types::{DiscoKey, RegionId, Timestamp};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
-use super::committed::announced;
+use super::committed::{Committed, announced};
 use super::credentials::Credential;
 use super::netmap::{Grant, Netmap, Paths, Viewer};
 use super::session::{Body, Session, WIDE_WINDOW};
@@ -129,7 +129,7 @@ impl Visit<'_> {
         loop {
             sleep(world::millis(100..4_000)).await;
             if !self.shared.is_quiet() {
-                let report = report(self.viewer);
+                let report = report(self.shared, self.viewer);
                 let _ = timeout(REPORT_TIMEOUT, session.post("/machine/map", &report)).await;
             }
         }
@@ -190,7 +190,10 @@ impl Visit<'_> {
         let netmap = netmap.normalized(*self.age.lock());
         let states = committed.between(floor..=last);
         let mut newest_difference = None;
-        for expected in committed.netmaps(&states, self.viewer, now) {
+        let homes = self.shared.homes.lock();
+        let regional = Committed::regional_netmaps(&states, self.viewer, &homes);
+        let pending = (paths == Paths::Ignored).then_some(regional).into_iter().flatten();
+        for expected in committed.netmaps(&states, self.viewer, now).chain(pending) {
             let Err(difference) = netmap.compare(expected.as_ref(), paths) else {
                 world::count("netmaps compared during the run");
                 return Ok(());
@@ -259,7 +262,9 @@ fn check_grants(shared: &Shared, viewer: Viewer, mut grants: Vec<Grant>, replica
     let states = shared.committed.between(floor..=u64::MAX);
     // The check of delivery finds access that ends too early.
     let any_time = Timestamp::from_unix_ms(i64::MAX);
-    for given in shared.committed.netmaps(&states, viewer, any_time) {
+    let homes = shared.homes.lock();
+    let regional = Committed::regional_netmaps(&states, viewer, &homes);
+    for given in shared.committed.netmaps(&states, viewer, any_time).chain(regional) {
         let given = given.map(|netmap| netmap.grants()).unwrap_or_default();
         grants.retain(|grant| !given.contains(grant));
         if grants.is_empty() {
@@ -274,7 +279,7 @@ fn check_grants(shared: &Shared, viewer: Viewer, mut grants: Vec<Grant>, replica
 }
 
 /// Returns a report of new endpoints, and sometimes of another home relay and other routes.
-fn report(viewer: Viewer) -> Value {
+fn report(shared: &Shared, viewer: Viewer) -> Value {
     let endpoint = |_| format!("192.0.2.{}:41641", world::random(1..4));
     let mut report = json!({
         "Version": CURRENT_CAPVER,
@@ -289,8 +294,10 @@ fn report(viewer: Viewer) -> Value {
             "OS": "linux",
             "RoutableIPs": routes[..world::choose(&[0, 2, 4]).unwrap_or(0)],
             "IngressEnabled": world::chance(50),
-            "NetInfo": { "PreferredDERP": world::random(900..903) },
         });
+        let home = RegionId(world::random(900..903) as u16);
+        report["Hostinfo"]["NetInfo"] = json!({ "PreferredDERP": home });
+        shared.homes.lock().push((viewer, home));
     }
     report
 }

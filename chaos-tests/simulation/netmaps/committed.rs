@@ -7,10 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_netmap::NetmapInput;
-use hydrascale_state::State;
-use hydrascale_types::Timestamp;
+use hydrascale_state::{PathReport, Paths, PathsVersion, State};
+use hydrascale_types::{RegionId, ReplicaId, Timestamp};
 use parking_lot::Mutex;
 
+use super::CLIENTS;
 use super::netmap::{Netmap, Viewer};
 use crate::cluster::{Replicas, world};
 
@@ -87,6 +88,22 @@ impl Committed {
         committed.chain(ended)
     }
 
+    /// Returns the full maps of these states with a few consecutive reports of `homes` applied.
+    /// Replicas use a home relay before it is committed, and regional routing chooses routers by it.
+    pub(super) fn regional_netmaps(
+        states: &[(u64, Arc<State>)],
+        viewer: Viewer,
+        homes: &[(Viewer, RegionId)],
+    ) -> impl Iterator<Item = Option<Netmap>> {
+        let regional = states.iter().filter(|(_, state)| state.routes_regionally());
+        regional.flat_map(move |(index, state)| {
+            (1..=CLIENTS).flat_map(|count| homes.windows(count)).map(move |pending| {
+                let input = NetmapInput::of(*index, Arc::new(with_homes(state, pending)));
+                Netmap::of(&Arc::new(input), viewer, announced(state))
+            })
+        })
+    }
+
     fn netmap_input(&self, index: u64, state: &Arc<State>) -> Arc<NetmapInput> {
         let mut inputs = self.inputs.lock();
         if inputs.len() > INPUTS_KEPT {
@@ -95,6 +112,21 @@ impl Committed {
         let compute = || Arc::new(NetmapInput::of(index, Arc::clone(state)));
         Arc::clone(inputs.entry(index).or_insert_with(compute))
     }
+}
+
+/// Returns the state with other home relays. A later report of a node replaces an earlier one.
+fn with_homes(state: &State, homes: &[(Viewer, RegionId)]) -> State {
+    let reports = homes.iter().zip(0..).map(|((node, home), counter)| {
+        Arc::new(PathReport {
+            node_id: node.id,
+            node_key: node.node_key,
+            replica: ReplicaId(0),
+            incarnation: 0,
+            version: PathsVersion { index: u64::MAX, counter },
+            paths: Paths { home_derp: Some(*home), ..Paths::default() },
+        })
+    });
+    state.with_paths(&Vec::from_iter(reports), announced(state))
 }
 
 /// Returns the time up to which the state has applied expiries.
