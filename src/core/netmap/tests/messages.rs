@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hydrascale_proto::state::v1 as pb;
-use hydrascale_state::testing::{endpoints, key};
+use hydrascale_state::testing::{endpoints, key, op};
 use hydrascale_types::tailcfg::MapResponse;
 use hydrascale_types::{NodeId, RegionId, UserId};
 
@@ -221,6 +221,21 @@ fn a_dial_plan_lists_the_replicas_that_are_up_once_there_are_two() {
         plan.candidates.iter().map(|candidate| candidate.ip.unwrap().to_string()).collect();
     assert_eq!(addresses, ["192.0.2.1", "192.0.2.2"]);
     assert!(plan.candidates.iter().all(|candidate| candidate.dial_timeout_sec > 0.0));
+}
+
+#[test]
+fn a_dead_replica_leaves_the_dial_plan_even_if_its_relay_was_already_avoided() {
+    let mut net = tailnet(1);
+    net.config.replicas_serve_server_url = true;
+    net.config.lists_replicas = true;
+    net.start_replica(2);
+    net.apply(pb::DrainReplica { replica_id: 2, drained: true });
+    net.apply(pb::SetRelaySilent { replica_id: 2, silent: true });
+    net.take_delta();
+    net.apply(op::replica_down(2, 1));
+    let delta = net.take_delta();
+    let plan = message_for(&net, &delta, FIRST).and_then(|message| message.control_dial_plan);
+    assert_eq!(plan.unwrap().candidates, []);
 }
 
 #[test]

@@ -352,6 +352,10 @@ impl<'a> Txn<'a> {
                 || old.incarnation != replica.incarnation
                     && self.state.replicas_with_own_relay().len() > 1
         });
+        // The dial plan is sent with the DERP map, and lists the replicas that are up.
+        let is_dialled =
+            |replica: &Replica| replica.relay.is_some() && replica.down_since.is_none();
+        self.change.derp_map |= old.is_some_and(|old| is_dialled(old)) != is_dialled(&replica);
         let old_map = self.state.derp_map();
         self.write(replica.id, Some(replica));
         self.change.derp_map |= self.state.derp_map() != old_map;
