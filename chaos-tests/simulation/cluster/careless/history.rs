@@ -67,6 +67,8 @@ pub(super) struct Revocation {
     pub(super) acknowledged_at: Option<Duration>,
     /// Replicas that had it and still served together some seconds later.
     pub(super) witnesses: Option<BTreeSet<ReplicaId>>,
+    /// True if a directory from before it has run while no original could know of the rollback.
+    pub(super) may_be_lost: bool,
 }
 
 impl History {

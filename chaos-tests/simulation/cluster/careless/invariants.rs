@@ -1,6 +1,6 @@
 //! Invariants that hold at every moment, whatever the operator is doing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hydrascale_raft::simulation::host::address;
@@ -60,6 +60,7 @@ impl Observer {
         }
         self.update_clusters();
         self.update_witnesses();
+        self.note_unwitnessed_rollbacks();
         for view in self.views.iter().filter(|view| view.is_original()) {
             self.check_serving(view);
             self.check_yield(view);
@@ -168,6 +169,23 @@ impl Observer {
         }
     }
 
+    /// Marks the revocations that a copy lacks, if all originals lost power before they had stored
+    /// what they saw of its directory. The copy can then elect a leader that lacks them too.
+    fn note_unwitnessed_rollbacks(&mut self) {
+        let all = &self.views;
+        for revocation in &mut self.history.revocations {
+            let Some(at) = revocation.acknowledged_at else { continue };
+            let is_unwitnessed = revocation.witnesses.as_ref().is_none_or(BTreeSet::is_empty);
+            let is_undetectable = |copy: &View| {
+                copy.cluster == revocation.cluster
+                    && Zone::of(copy.host) == Zone::Production
+                    && copy.copied_at.is_some_and(|copied_at| copied_at < at)
+                    && copy.originals(all).iter().all(|original| original.started_at >= at)
+            };
+            revocation.may_be_lost |= is_unwitnessed && all.iter().any(is_undetectable);
+        }
+    }
+
     fn check_serving(&self, view: &View) {
         if self.history.is_intact(view)
             && self.duration(view, Condition::UnreadyInMajority) > UNREADY_MAX
@@ -206,7 +224,8 @@ impl Observer {
         }
         for revocation in self.history.sent_to(&view.cluster) {
             let is_due = |at: Duration| at < view.started_at || at + STALE_MAX < passed();
-            if revocation.acknowledged_at.is_some_and(is_due) && !view.has(revocation) {
+            let is_kept = view.has(revocation) || revocation.may_be_lost;
+            if revocation.acknowledged_at.is_some_and(is_due) && !is_kept {
                 violation(format!(
                     "lost write: {view} serves the revoked node {}",
                     revocation.node

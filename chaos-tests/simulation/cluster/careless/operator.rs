@@ -296,6 +296,7 @@ impl Operator {
             sent_at: passed(),
             acknowledged_at: None,
             witnesses: None,
+            may_be_lost: false,
         });
         let event = AuditEvent {
             actor: "alice".to_owned(),
