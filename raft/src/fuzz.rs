@@ -5,7 +5,9 @@ use prost::Message;
 
 use crate::log::codec::Vote;
 use crate::membership::bootstrap::open_greeting;
+use crate::membership::setup;
 use crate::replication::network::message;
+use crate::trust::tls::is_signed_by;
 use crate::{JoinToken, SealingKeys};
 
 /// Decodes the input as the message that its first byte selects. It must not panic.
@@ -13,7 +15,7 @@ pub fn fuzz(input: &[u8]) {
     let Some((kind, input)) = input.split_first() else {
         return;
     };
-    match kind % 10 {
+    match kind % 11 {
         0 => decode(input, message::append_from_proto),
         1 => decode(input, message::append_reply_from_proto),
         2 => decode(input, |request| message::vote_request_from_proto(request, Vote::new(1, 1))),
@@ -23,7 +25,11 @@ pub fn fuzz(input: &[u8]) {
         6 => decode(input, message::offer_from_proto),
         7 => decode(input, |request: pb::JoinRequest| request),
         8 => decode(input, |sealed| open_greeting(&SealingKeys::default(), &sealed)),
-        _ => drop(String::from_utf8_lossy(input).parse::<JoinToken>()),
+        9 => drop(String::from_utf8_lossy(input).parse::<JoinToken>()),
+        _ => decode(input, |request: pb::SetupRequest| {
+            let public_key = request.join.unwrap_or_default().public_key;
+            is_signed_by(&public_key, setup::REQUEST.as_bytes(), &request.signature)
+        }),
     }
 }
 
