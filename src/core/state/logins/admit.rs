@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{AddressPools, Refusal, RefusalCode, RegisterMethod, TagGrant};
 use hydrascale_types::{MachineKey, NodeId, NodeKey, Timestamp, UserId};
 
@@ -104,11 +105,12 @@ impl Txn<'_> {
         self.check_node_key(registration, node.as_deref())?;
         match (outcome, node) {
             (Outcome::Unchanged, Some(node)) => {
-                self.restart_node(&node, registration, credential.key.filter(|_| validity.is_ok()))
+                let key = credential.key.filter(|_| validity.is_ok());
+                self.restart_node(&node, registration, key, &wanted)
             }
             (Outcome::Add(owner) | Outcome::Renew(owner), node) => {
                 let mut tags = permitted?;
-                // The repeat of a login only replaces the node key.
+                // Below `LEVEL_0_2`, the node of a repeated login can have further tags.
                 if let Some(node) = node
                     .as_ref()
                     .filter(|_| credential.key.is_some_and(|key| key.used && !key.reusable))
@@ -188,6 +190,19 @@ impl Txn<'_> {
         node.pre_auth_key_id == Some(key.id) || (has_owner || is_successor) && !gains_approval
     }
 
+    /// Returns true if a login with the key would change the user or the tags of the node. Always
+    /// false below [`LEVEL_0_2`].
+    pub(super) fn would_change_owner(
+        &self,
+        node: &Node,
+        key: &PreAuthKey,
+        wanted: &[String],
+    ) -> bool {
+        let given = BTreeSet::from_iter(key.tags.iter().chain(wanted));
+        let loses_tag = node.tags.iter().any(|tag| !given.contains(tag));
+        self.ctx.level >= LEVEL_0_2 && (loses_tag || !has_owner(node, key, wanted))
+    }
+
     fn check_credential(
         &self,
         credential: &Credential<'_>,
@@ -196,7 +211,9 @@ impl Txn<'_> {
     ) -> Result<(), Refusal> {
         let is_repeated = |key| {
             node.is_some_and(|node| {
-                node.can_repeat_login(key, self.now()) && has_owner(node, key, wanted)
+                node.can_repeat_login(key, self.now())
+                    && has_owner(node, key, wanted)
+                    && !self.would_change_owner(node, key, wanted)
             })
         };
         match credential.key {

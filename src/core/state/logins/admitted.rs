@@ -100,15 +100,19 @@ impl Txn<'_> {
 
     /// Handles a restart. A valid key that the node has not sent before counts as its key from now on,
     /// so that it is still a restart after the key has ended or the node got other tags.
+    ///
+    /// A single-use key that would change the owner stays unused: a forced login can begin like a
+    /// restart, and needs the key for its second request.
     pub(crate) fn restart_node(
         &mut self,
         node: &Node,
         registration: &Registration<'_>,
         valid_key: Option<&PreAuthKey>,
+        wanted: &[String],
     ) -> Result<NodeId, Refusal> {
         let key =
             valid_key.filter(|key| self.check_node_limits(Some(node), None, Some(key)).is_ok());
-        self.use_key(key);
+        self.use_key(key.filter(|key| !self.would_change_owner(node, key, wanted)));
         let node = Node {
             pre_auth_key_id: key.map(|key| key.id).or(node.pre_auth_key_id),
             ..node.clone()

@@ -70,7 +70,7 @@ fn neither_a_login_nor_a_logout_clears_a_scheduled_expiry() {
 }
 
 #[test]
-fn the_repeat_of_a_login_keeps_the_tags_that_an_administrator_has_added() {
+fn a_used_key_neither_drops_nor_inherits_a_tag_that_an_administrator_has_added() {
     let key = v1::CreatePreAuthKey {
         reusable: false,
         tags: op::owned(&["tag:a"]),
@@ -79,7 +79,8 @@ fn the_repeat_of_a_login_keeps_the_tags_that_an_administrator_has_added() {
     let mut net = Tailnet::builder().user("ann").with(key).build();
     net.ok(registration_with(1, 1, proof_of("once")));
     net.ok(op::set_tags(1, &["tag:a", "tag:b"]));
-    net.ok(registration_with(1, 2, proof_of("once")));
+    let repeated = net.apply(registration_with(1, 2, proof_of("once")));
+    assert_eq!(refusal(&repeated).0, RefusalCode::AuthKeyUsed);
     assert_eq!(net.state.node(NodeId(1)).unwrap().tags, ["tag:a", "tag:b"]);
 }
 

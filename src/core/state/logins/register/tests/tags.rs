@@ -1,7 +1,24 @@
 //! Tags of pre-auth keys, and tags requested by clients.
 
+use hydrascale_machine::LEVEL_0_2;
+use hydrascale_proto::state::v1::Command;
+
 use super::*;
-use crate::testing::op;
+use crate::ApplyContext;
+use crate::testing::{Key, op};
+
+/// Returns a node with these tags, and an unused single-use key for `tag:web`.
+fn tagged_node_and_one_time_key(net: &mut Tailnet, tags: &[&str]) -> (NodeId, Key) {
+    let first = tagged_key(net, "tag:web");
+    let id = net.register(1, &first);
+    net.ok(op::set_tags(id.0, tags));
+    let key = net.create_key(CreatePreAuthKey {
+        expires_at_ms: Some(net.now.unix_ms() + 86_400_000),
+        tags: vec!["tag:web".into()],
+        ..Default::default()
+    });
+    (id, key)
+}
 
 #[test]
 fn a_tagged_key_makes_a_node_that_its_tags_own_and_that_never_expires() {
@@ -58,6 +75,31 @@ fn a_node_that_was_tagged_since_comes_back_with_its_users_spent_key() {
 }
 
 #[test]
+fn a_forced_login_with_a_one_time_key_keeps_no_tag_that_the_key_lacks() {
+    for tags in [&["tag:prod", "tag:web"][..], &["tag:prod"]] {
+        let mut net = Tailnet::new();
+        let (id, key) = tagged_node_and_one_time_key(&mut net, tags);
+        assert_eq!(arrive(&mut net, registration(1, 1, &key)).tags, tags, "a restart");
+        let node = arrive(&mut net, registration(1, 9, &key));
+        assert_eq!((node.id, node.tags), (id, vec!["tag:web".to_owned()]));
+        assert_eq!(refused(&mut net, registration(2, 2, &key)).0, RefusalCode::AuthKeyUsed);
+    }
+}
+
+#[test]
+fn below_level_0_2_a_forced_login_with_a_one_time_key_keeps_further_tags() {
+    let mut net = Tailnet::new();
+    let (id, key) = tagged_node_and_one_time_key(&mut net, &["tag:prod", "tag:web"]);
+    for (index, node_key) in (net.index + 1..).zip([1, 9]) {
+        let ctx = ApplyContext { index, now: net.now, level: LEVEL_0_2 - 1 };
+        let command = Command { op: Some(registration(1, node_key, &key).into()) };
+        net.state.apply(&ctx, &command).unwrap();
+    }
+    assert_eq!(node(&net, id).node_key, NodeKey::from_bytes([9; 32]));
+    assert_eq!(node(&net, id).tags, ["tag:prod", "tag:web"]);
+}
+
+#[test]
 fn requested_tags_must_be_the_keys() {
     let mut net = Tailnet::new();
     let key = tagged_key(&mut net, "tag:web");
@@ -82,7 +124,7 @@ fn a_policy_gives_tags_beyond_the_keys() {
     let user = net.create_user("alice");
     let own = net.auth_key(user);
     let tagged = tagged_key(&mut net, "tag:web");
-    let asking = |device, key: &crate::testing::Key, policy_version| RegisterNode {
+    let asking = |device, key: &Key, policy_version| RegisterNode {
         hostinfo_json: br#"{"RequestTags":["tag:db"]}"#.to_vec().into(),
         tag_grant: Some(TagGrant {
             tags: vec!["tag:db".into(), "tag:more".into()],
