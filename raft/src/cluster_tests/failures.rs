@@ -97,16 +97,17 @@ async fn a_replica_too_far_behind_catches_up_from_a_snapshot() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_damaged_snapshot_is_built_again_and_then_sent() {
-    let mut cluster = TestCluster::three_with(|config| {
-        config.snapshot_every = 40;
-        config.log_kept = 5;
-    })
-    .await;
+    let mut cluster = TestCluster::three_with(|config| config.log_kept = 0).await;
     let leader = cluster.lasting_leader().await;
     let away = (leader + 1) % 3;
     cluster.replicas[away].kill().await;
     let missed = cluster.replicas[leader].add("k", 1).await.index;
-    let last = cluster.purge(missed).await;
+    cluster.applied(missed).await;
+    // Each replica builds only one snapshot: a later one would replace the damaged file unnoticed.
+    for replica in cluster.running() {
+        replica.replica().core().raft.trigger().snapshot().await.unwrap();
+        replica.until("a purged log", |now| now.purged_index >= missed).await;
+    }
     for replica in cluster.running() {
         let store = replica.replica().core().snapshots.load_full().unwrap();
         let path = store.current().unwrap().path().to_owned();
@@ -116,7 +117,7 @@ async fn a_damaged_snapshot_is_built_again_and_then_sent() {
         std::fs::write(path, bytes).unwrap();
     }
     cluster.replicas[away].start().await;
-    cluster.applied(last).await;
+    cluster.applied(missed).await;
     let damaged = cluster.running().map(|running| running.replica().metrics().snapshots_damaged);
     assert!(damaged.sum::<u64>() > 0);
 }
