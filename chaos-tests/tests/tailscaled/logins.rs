@@ -63,6 +63,11 @@ pub(crate) async fn another_owner(context: Context) -> Result<()> {
     router.up(&log_in(&green, "--force-reauth")).await?;
     expect_node(&mut tailnet, &["tag:green"], &[]).await?;
 
+    tailnet.administer(&format!("nodes tag -i {id} --tags tag:blue,tag:green")).await?;
+    let single_use = tailnet.create_key("--tags tag:green").await?;
+    router.up(&log_in(&single_use, "--force-reauth")).await?;
+    expect_node(&mut tailnet, &["tag:green"], &[]).await?;
+
     tailnet.administer(&approve).await?;
     let address = router.run("ip -4").await?;
     tailnet.administer(&format!("nodes expire -i {id}")).await?;
