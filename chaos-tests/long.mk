@@ -7,7 +7,8 @@
 # make attack         attack every port of a replica from many addresses
 # make chaos-long     inject faults for hours
 # make steady         write on three continents with lossy links for TIME seconds (one hour), without an election
-# make soak           keep three replicas under churn for TIME seconds (two hours), and the state for a simulated year
+# make soak           keep three replicas under churn for TIME seconds (two hours)
+# make year           keep the state machine under churn for a simulated year
 # make test-packages  install and run the packages and cloud-init
 # make test-chart     install, upgrade, scale and restore the Helm chart on a kubelet in a virtual machine
 # make test-processors  run the releases for amd64 and arm64 on emulated processors, in one cluster with native replicas
@@ -30,7 +31,7 @@
 
 .PHONY: release-check scenarios test-upgrade crash-loop audit-kills attack chaos-long steady soak test-packages advisories \
   test-chart dist-arm64 test-processors cli-targets simulate search properties planted fuzz reproducible frozen coverage fixtures report \
-  release-scripts msrv
+  release-scripts msrv year
 
 CRASH_ROUNDS ?= 200
 export SIMULATION_TIERS := log attacker tailnets netmaps changes careless liveness cluster
@@ -91,9 +92,12 @@ steady: setup-build
 
 soak: setup-build
 	@.ci/tools namespace haproxy curl python pebble
-	@$(STAGE) soak-build $(TEST_BUILD) --test simulation --bin chaos
-	@$(STAGE) year .ci/report $(CARGO_TEST) --test simulation -- --ignored --nocapture year::
+	@$(STAGE) chaos-build $(TEST_BUILD) --bin chaos
 	@$(STAGE) soak .ci/report $(CARGO_TARGET_DIR)/debug/chaos soak $(if $(TIME),--time $(TIME))
+
+year: setup-build
+	@.ci/tools python
+	@$(STAGE) year .ci/report $(CARGO_TEST) --test simulation -- --ignored --nocapture year::
 
 # FILTER=text selects the tests whose names contain the text. They need root.
 test-packages: packages

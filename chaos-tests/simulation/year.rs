@@ -221,7 +221,7 @@ impl Year {
 }
 
 #[test]
-#[ignore = "long; `make soak` runs it"]
+#[ignore = "long; `make year` runs it"]
 fn a_year_of_churn_levels_off() {
     let year = run(DAY / 6, true);
     write_results("year", &year.figures());
