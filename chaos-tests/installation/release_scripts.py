@@ -55,9 +55,9 @@ class Release(unittest.TestCase):
             file.chmod(0o755)
         self.shell("git add . && git -c user.name=test -c user.email=test@example.com commit --quiet --message change")
 
-    def check(self, variables="", succeeds=True):
+    def check(self, variables="", succeeds=True, step=""):
         """Returns the steps that the release check runs."""
-        output = self.shell(f"SIMULATION_TIERS='log cluster' {variables} .ci/release-check", succeeds)
+        output = self.shell(f"SIMULATION_TIERS='log cluster' {variables} .ci/release-check {step}", succeeds)
         return [line.removeprefix("==> ") for line in output.splitlines() if line.startswith("==> ")]
 
     def test_another_machine_continues_only_with_the_same_executable(self):
@@ -73,6 +73,11 @@ class Release(unittest.TestCase):
         self.check("FAILING='simulate TIER=cluster'", succeeds=False)
         shutil.rmtree(self.cache)
         self.assertEqual(self.check(), ["simulate/cluster", "dist"])
+
+    def test_the_full_name_of_a_step_selects_no_other_step(self):
+        self.assertEqual(self.check("NEW_SCENARIO=failover::yearly", succeeds=False, step="year"), ["year"])
+        self.assertEqual(self.check(succeeds=False, step="dist"), ["dist"])
+        self.assertEqual(self.check(succeeds=False, step="fuzz/"), ["fuzz/derp", "fuzz/stun"])
 
     def test_a_parallel_run_records_neither_failed_nor_skipped_scenarios(self):
         self.check("JOBS=2 FAILING=failover::second SKIPPED=guides::README", succeeds=False)
