@@ -45,6 +45,7 @@ TEST_FEATURES := $(patsubst %,--features hydrascale-%/testing,api cluster config
 RELEASE_BUILD := cargo build --locked --release --workspace --bin hydrascale
 # The long tests need no server of their own if HYDRASCALE_BIN names one.
 SERVER_TARGET := $(if $(HYDRASCALE_BIN),,--bin hydrascale)
+CHAOS_BUILD := cargo build --locked --workspace --test scenarios $(SERVER_TARGET) --bin chaos
 CARGO_TEST := cargo test --locked --workspace
 # PROFILE=dev measures or attacks the build of the tests instead of a release build.
 ifeq ($(PROFILE),dev)
@@ -113,7 +114,7 @@ gate: setup-build
 # SEED=N repeats the runs of a seed.
 chaos: setup-build
 	@.ci/tools namespace faketime
-	@$(STAGE) chaos-build $(TEST_BUILD) --bin chaos
+	@$(STAGE) chaos-build $(CHAOS_BUILD)
 	@$(STAGE) chaos .ci/chaos $(CARGO_TARGET_DIR)/debug/chaos $(SEED)
 
 console:

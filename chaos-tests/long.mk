@@ -45,7 +45,7 @@ PREVIOUS_SERVER = $(HYDRASCALE_TEST_CACHE)/predecessor/$(PREVIOUS_COMMIT)/hydras
 
 # STEP=text selects steps, LIST=1 runs none, and JOBS=N runs N scenarios at once.
 # After a fix, REPEAT='A|B' keeps the results of all other steps.
-release-check: test-build
+release-check: setup-build
 	@.ci/release-check $(if $(LIST),--list,"$(STEP)")
 
 release-scripts:
@@ -87,12 +87,12 @@ chaos-long: setup-build
 
 steady: setup-build
 	@.ci/tools namespace
-	@$(STAGE) chaos-build $(TEST_BUILD) --bin chaos
+	@$(STAGE) chaos-build $(CHAOS_BUILD)
 	@$(STAGE) steady $(CARGO_TARGET_DIR)/debug/chaos steady $(if $(TIME),--time $(TIME))
 
 soak: setup-build
 	@.ci/tools namespace haproxy curl python pebble
-	@$(STAGE) chaos-build $(TEST_BUILD) --bin chaos
+	@$(STAGE) chaos-build $(CHAOS_BUILD)
 	@$(STAGE) soak .ci/report $(CARGO_TARGET_DIR)/debug/chaos soak $(if $(TIME),--time $(TIME))
 
 year: setup-build
@@ -111,7 +111,7 @@ dist-arm64:
 	@$(MAKE) --no-print-directory dist ARCH=arm64 DIST=$(DIST)-arm64
 
 test-processors: test-build dist dist-arm64
-	@$(STAGE) chaos-build $(TEST_BUILD) --bin chaos
+	@$(STAGE) chaos-build $(CHAOS_BUILD)
 	@$(STAGE) processors .ci/processors $(CARGO_TARGET_DIR)/debug/chaos $(DIST)/hydrascale $(DIST)-arm64/hydrascale
 
 cli-targets:
