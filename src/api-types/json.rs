@@ -323,7 +323,7 @@ impl NodeJson {
     /// [`State::differing_nodes`] must compare all that this function reads from the state.
     pub fn new(state: &State, node: &Node, view: NodeView<'_>, now: Timestamp) -> Self {
         let online = state.is_connected(node);
-        let last_seen = if online { now } else { state.last_connected(node) };
+        let last_seen = state.disconnected_since(node).unwrap_or(now);
         let ipv4 = node.ipv4.map(|ip| ip.to_string());
         let ipv6 = node.ipv6.map(|ip| ip.to_string());
         let key = node.pre_auth_key_id.and_then(|id| state.pre_auth_key(id));

@@ -59,7 +59,7 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<OwnNodes> {
         addresses: super::nodes::addresses(node),
         os: node.hostinfo.os.clone(),
         online: state.is_connected(node),
-        last_seen: state.last_connected(node),
+        last_seen: state.disconnected_since(node).unwrap_or(now),
         expiry: node.expires_at,
         problems: problems(&input, node, postures.get(&node.id), now),
     });

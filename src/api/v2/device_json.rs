@@ -136,7 +136,7 @@ impl<'a> DeviceView<'a> {
             expires: expires.unwrap_or_else(|| ZERO_TIME.to_owned()),
             key_expiry_disabled: node.expires_at.is_none(),
             connected_to_control: state.is_connected(node),
-            last_seen: (!state.is_connected(node)).then(|| state.last_connected(node)),
+            last_seen: state.disconnected_since(node),
             multiple_connections: state.is_duplicated(node.id),
             is_ephemeral: node.ephemeral,
             is_external: false,

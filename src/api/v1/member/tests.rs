@@ -1,4 +1,7 @@
+use std::time::Duration;
+
 use hydrascale_proto::state::v1::OverrideSettings;
+use hydrascale_types::NodeId;
 use serde_json::{Value, json};
 
 use crate::testing::{TestTailnet, session};
@@ -45,6 +48,19 @@ async fn a_member_sees_own_nodes_with_their_problems_and_only_what_they_reach() 
     assert_eq!((&found[0]["name"], &found[1]), (&json!("wiki"), &Value::Null));
     assert_eq!(status(&tailnet, &ann, "POST /me/node/1/expire").await, 200);
     assert_eq!(get(&tailnet, &ann, "/me/reachable").await["destinations"], json!([]));
+}
+
+#[tokio::test]
+async fn an_online_node_is_not_last_seen_at_its_future_key_expiry() {
+    let (tailnet, [ann, ..]) = start().await;
+    let expiry = json!({"expiry": tailnet.after(Duration::from_hours(24))});
+    tailnet.ok("POST", "/node/1/expire", expiry).await;
+    let known = tailnet.cluster.newest_stream(NodeId(1));
+    tailnet.cluster.record_stream(NodeId(1), known, 0).await.unwrap();
+    let own = get(&tailnet, &ann, "/me/node").await["nodes"][0].take();
+    let listed = tailnet.ok("GET", "/node/1", Value::Null).await["node"].take();
+    assert_eq!(own["online"], true);
+    assert_eq!(own["lastSeen"], listed["lastSeen"]);
 }
 
 #[tokio::test]

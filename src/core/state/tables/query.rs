@@ -309,11 +309,14 @@ impl State {
         self.is_online(node.id) && !node.is_expired(self.effective_now(Timestamp::default()))
     }
 
-    /// Returns the time since which a node is not connected, if it is not.
-    pub fn last_connected(&self, node: &Node) -> Timestamp {
+    /// Returns the time at which a node was last connected; `None` while it is connected.
+    pub fn disconnected_since(&self, node: &Node) -> Option<Timestamp> {
+        if self.is_connected(node) {
+            return None;
+        }
         let expired = node.expires_at.filter(|_| self.is_online(node.id));
         let last_seen = node.last_seen.unwrap_or(node.created_at);
-        expired.map_or(last_seen, |expired| expired.max(last_seen))
+        Some(expired.map_or(last_seen, |expired| expired.max(last_seen)))
     }
 
     /// Returns the current policy; `None` until one is set.
