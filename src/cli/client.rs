@@ -354,19 +354,14 @@ impl ApiClient {
             Ok(http_request) => http_request,
             Err(error) => return Attempt::Answered(Err(error)),
         };
-        let answer = tokio::time::timeout(self.timeout, exchange(stream, http_request)).await;
-        let failed = |reason: String| {
-            if request.method == Method::Get {
-                return Attempt::Next(reason);
-            }
-            let address = address.to_string();
-            Attempt::Answered(Err(ClientError::Unknown { address, reason }))
+        let reason = match exchange(stream, http_request, self.timeout).await {
+            Ok((status, bytes)) => return check_status(address, status, bytes),
+            Err(error) => error.to_string(),
         };
-        match answer {
-            Ok(Ok((status, bytes))) => check_status(address, status, bytes),
-            Ok(Err(error)) => failed(error.to_string()),
-            Err(_) => failed(format!("no answer within {:?} (cli.timeout)", self.timeout)),
+        if request.method == Method::Get {
+            return Attempt::Next(reason);
         }
+        Attempt::Answered(Err(ClientError::Unknown { address: address.to_string(), reason }))
     }
 
     fn build(
@@ -398,15 +393,24 @@ impl ApiClient {
     }
 }
 
-/// Sends a request on a new connection and returns the response.
+/// Sends a request on a new connection and returns the response. `timeout` limits the wait for the
+/// headers and each pause in the body, so a large response can cross a slow link.
 async fn exchange(
     stream: Stream,
     request: Request<Full<Bytes>>,
+    timeout: Duration,
 ) -> Result<(StatusCode, Bytes), Box<dyn Error + Send + Sync>> {
-    let response = http_client::send(stream, request).await?;
+    let response = tokio::time::timeout(timeout, http_client::send(stream, request))
+        .await
+        .map_err(|_| format!("no answer within {timeout:?} (cli.timeout)"))??;
     let status = response.status();
-    let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await?;
-    Ok((status, body.to_bytes()))
+    let mut body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX);
+    let mut bytes = Vec::new();
+    let stalled = |_| format!("no data for {timeout:?} (cli.timeout)");
+    while let Some(frame) = tokio::time::timeout(timeout, body.frame()).await.map_err(stalled)? {
+        bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());
+    }
+    Ok((status, bytes.into()))
 }
 
 fn decode<R: DeserializeOwned>(address: &Address, body: &[u8]) -> Result<R, ClientError> {
@@ -465,6 +469,7 @@ pub(super) fn is_same_address(a: &str, b: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use hydrascale_api_types::cluster::Digest;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
 
@@ -509,6 +514,29 @@ mod tests {
         client.call_verbatim(HEALTH.call([])).await.unwrap();
         let frozen = frozen.into_std().unwrap();
         assert_eq!(frozen.incoming().map_while(Result::ok).count(), 1);
+    }
+
+    /// Requests a body of ten bytes from a server that sends `sent` of them, one per second.
+    async fn exchange_slowly(sent: usize) -> Result<Bytes, String> {
+        let (stream, mut server) = tokio::io::duplex(1024);
+        let _server = tokio::spawn(async move {
+            server.read_u8().await.unwrap();
+            server.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 10\r\n\r\n").await.unwrap();
+            let mut seconds = tokio::time::interval(Duration::from_secs(1));
+            for _ in 0..sent {
+                seconds.tick().await;
+                server.write_all(b"x").await.unwrap();
+            }
+            std::future::pending::<()>().await;
+        });
+        let answer = exchange(Box::new(stream), Request::default(), Duration::from_secs(5)).await;
+        answer.map(|(_, body)| body).map_err(|error| error.to_string())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_response_that_is_still_arriving_does_not_time_out() {
+        assert_eq!(exchange_slowly(10).await.unwrap(), "xxxxxxxxxx");
+        assert_eq!(exchange_slowly(9).await.unwrap_err(), "no data for 5s (cli.timeout)");
     }
 
     #[test]

@@ -21,7 +21,7 @@ pub struct ClientConfig {
     pub addresses: Vec<String>,
     /// API key, sent as bearer token to `addresses`.
     pub api_key: Option<ApiSecret>,
-    /// Timeout of a connection attempt, and of each request (`cli.timeout`), default 5 s.
+    /// Maximum wait for a connection, a response, or more of its body (`cli.timeout`), default 5 s.
     pub timeout: Duration,
     /// True if TLS certificates are not verified (`cli.insecure`).
     pub insecure: bool,
