@@ -145,6 +145,8 @@ pub struct Config {
     pub reload_error: Option<String>,
     /// Invalid values that are only notices, because headscale starts with them.
     tolerated: Vec<ConfigError>,
+    /// Unknown keys that are only notices, for the same reason.
+    unknown_keys: Vec<ConfigError>,
     values: Arc<Values>,
 }
 
@@ -214,7 +216,7 @@ impl Config {
         let otlp = OtlpConfig::read(&mut reader);
         let client = ClientConfig::read(&mut reader);
         compat::check_ignored(&mut reader);
-        reader.report_unknown_keys();
+        let unknown_keys = reader.report_unknown_keys();
         let unsupported = reader.take_unsupported();
         let tolerated = reader.take_tolerated();
         let values = Arc::new(reader.values());
@@ -250,6 +252,7 @@ impl Config {
             pending_keys: Vec::new(),
             reload_error: None,
             tolerated,
+            unknown_keys,
             values,
         })
     }

@@ -82,6 +82,7 @@ fn settings(mut config: Config) -> String {
     config.notices.clear();
     config.unsupported.clear();
     config.tolerated.clear();
+    config.unknown_keys.clear();
     format!("{config:?}")
 }
 

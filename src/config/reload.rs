@@ -90,9 +90,11 @@ impl Config {
             }
         }
         let config = Self::check(Reader::new(environment, merged))?;
+        self.refuse_misspelled_keys(&config, &wanted.unknown_keys)?;
         Ok(Self {
             pending_keys: config.changed_keys(&wanted),
             notices: wanted.notices,
+            unknown_keys: wanted.unknown_keys,
             new_tailnet: self.new_tailnet,
             ..config
         })
@@ -122,6 +124,19 @@ impl Config {
             value: None,
             problem: format!("with this file: {new}"),
         }))
+    }
+
+    /// If a key disappears while an unknown one appears, it was probably misspelled or misplaced.
+    /// Its default must not take effect: for `node.expiry`, that turns off key expiry everywhere.
+    fn refuse_misspelled_keys(
+        &self,
+        next: &Self,
+        unknown_keys: &[ConfigError],
+    ) -> Result<(), ConfigErrors> {
+        let loses_key = self.values.by_key.keys().any(|key| !next.values.by_key.contains_key(key));
+        let is_new = |new: &&ConfigError| self.unknown_keys.iter().all(|old| old.key != new.key);
+        let errors: Vec<_> = unknown_keys.iter().filter(is_new).cloned().collect();
+        if loses_key && !errors.is_empty() { Err(ConfigErrors(errors)) } else { Ok(()) }
     }
 
     fn reloadable_keys(&self, wanted: &Self) -> Vec<&'static str> {

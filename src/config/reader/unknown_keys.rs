@@ -11,8 +11,10 @@ use crate::tree::{Tree, Value};
 const STRICT_PREFIX: &str = "cluster.";
 
 impl Reader<'_> {
-    /// Reports the keys that were not read, and the groups that are not mappings.
-    pub(crate) fn report_unknown_keys(&mut self) {
+    /// Reports the keys that were not read, and the groups that are not mappings. Returns an
+    /// error for each key that is only a notice, for callers that cannot tolerate it.
+    pub(crate) fn report_unknown_keys(&mut self) -> Vec<ConfigError> {
+        let mut tolerated = Vec::new();
         let mut unknown = Vec::new();
         let mut not_mappings = Vec::new();
         self.find_unknown(&self.source.tree, "", &mut unknown, &mut not_mappings);
@@ -21,25 +23,28 @@ impl Reader<'_> {
         }
         for (key, line) in unknown {
             let similar = self.similar_key(&key);
+            let error = self.unknown_key_error(&key, line, similar.as_deref());
             if key.starts_with(STRICT_PREFIX) {
-                let remedy = similar.map_or_else(
-                    || "remove it".to_owned(),
-                    |similar| format!("did you mean {similar}?"),
-                );
-                self.fail_at(&key, line, format!("is not a known key; {remedy}"));
+                self.errors.push(error);
             } else {
                 let question = similar
                     .map_or_else(String::new, |similar| format!("; did you mean {similar}?"));
                 self.notice(format!("line {line}: unknown key {key} has no effect{question}"));
+                tolerated.push(error);
             }
         }
         self.report_unknown_variables();
+        tolerated
     }
 
-    fn fail_at(&mut self, key: &str, line: usize, problem: String) {
+    fn unknown_key_error(&self, key: &str, line: usize, similar: Option<&str>) -> ConfigError {
         let path = self.source.path.clone().unwrap_or_default();
+        let problem = match similar {
+            Some(similar) => format!("is not a known key; did you mean {similar}?"),
+            None => "is not a known key; remove it".to_owned(),
+        };
         let origin = Origin::File { path, line };
-        self.errors.push(ConfigError { origin, key: key.to_owned(), value: None, problem });
+        ConfigError { origin, key: key.to_owned(), value: None, problem }
     }
 
     /// Collects the keys below `path` that are not known, and the known ones whose value should be

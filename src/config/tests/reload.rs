@@ -116,6 +116,31 @@ fn a_typing_error_does_not_replace_a_working_value() {
 }
 
 #[test]
+fn a_misspelled_key_does_not_turn_off_key_expiry() {
+    let started = check(&format!("{MINIMAL}node: {{expiry: 180d}}")).unwrap();
+    for (mistake, expected) in [
+        ("node: {expriy: 90d}", "node.expriy: is not a known key; did you mean node.expiry?"),
+        ("nodes: {expiry: 90d}", "nodes: is not a known key"),
+        ("node:\nexpiry: 90d", "expiry: is not a known key"),
+    ] {
+        let text = format!("{MINIMAL}{mistake}");
+        let error = reload(&started, &text).unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+        let started_with_it = check(&text).unwrap();
+        assert!(reload(&started_with_it, &format!("# moved\n{text}")).is_ok());
+    }
+}
+
+#[test]
+fn an_unknown_key_that_replaces_nothing_does_not_stop_a_reload() {
+    let with_expiry = format!("{MINIMAL}node: {{expiry: 180d}}\n");
+    let added =
+        reload(&check(&with_expiry).unwrap(), &format!("{with_expiry}colour: red")).unwrap();
+    let without_expiry = reload(&added, &format!("{MINIMAL}colour: red")).unwrap();
+    assert_eq!(added.changed_keys(&without_expiry), ["node.expiry"]);
+}
+
+#[test]
 fn an_error_does_not_quote_a_url_with_credentials() {
     let text = format!("{MINIMAL}otlp: {{endpoint: 'htp://u:hush@x'}}");
     assert_eq!(check(&text).unwrap().otlp, None, "a replica starts without traces");
