@@ -176,8 +176,8 @@ pub(crate) fn describe(summary: &RestoreSummary) -> String {
         lines.extend(items.iter().map(|item| format!("  {item}\n")));
     }
     if summary.revocations.iter().any(|line| line.ends_with("): deleted")) {
-        let hint = "If nodes or users were deleted by mistake, restore with `--undelete users,nodes`, \
-                    or name them as in `--undelete node:ID`\n";
+        let hint = "If nodes or users were deleted by mistake, restore with `--undelete users,nodes`. \
+                    A node that was deleted as stolen needs `--undelete node:ID`\n";
         lines.push(hint.to_owned());
     }
     if let Some(time) = summary.revocations_missing_after {
