@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::harness::{TestCluster, add};
-use crate::{DialOverrides, ProposeError, ReadError};
+use crate::{DialOverrides, ProposeError, ReadError, Status};
 
 /// Index of the replica with a short request timeout.
 const HASTY: usize = 0;
@@ -45,7 +45,7 @@ async fn a_leader_cut_off_from_all_others_acknowledges_nothing_and_they_go_on() 
     assert!(matches!(refused, Err(ProposeError::NotProposed { .. })));
     assert!(started.elapsed() < isolated.config.request_timeout / 2);
     links.heal();
-    isolated.until("a leader again", |now| now.leaderless_ms < 1000).await;
+    isolated.until("a leader again", has_recovered).await;
     let healed = isolated.add("k", 1).await;
     cluster.applied(healed.index).await;
     for replica in &cluster.replicas {
@@ -82,7 +82,7 @@ async fn a_follower_that_was_cut_off_does_not_disturb_the_leader_when_it_is_back
         .await;
     cluster.replicas[leader].add("k", 1).await;
     links.heal();
-    cluster.replicas[follower].until("a leader again", |now| now.leaderless_ms < 1000).await;
+    cluster.replicas[follower].until("a leader again", has_recovered).await;
     let last = cluster.replicas[follower].add("k", 1).await;
     cluster.applied(last.index).await;
     // Pre-vote: a replica that cannot win does not raise the term.
@@ -98,6 +98,11 @@ async fn a_leader_that_answers_no_replica_is_replaced_before_the_election_timeou
     cluster.replicas[1 + leader % 2].add("k", 1).await;
     let successions = cluster.running().map(|running| running.replica().metrics().successions);
     assert!(successions.sum::<u64>() > 0);
+}
+
+/// The leader's first message can arrive before its health report, and writes need both.
+fn has_recovered(status: &Status) -> bool {
+    status.leaderless_ms < 1000 && status.fault().is_none()
 }
 
 /// Starts three replicas with a separate link for each ordered pair.
