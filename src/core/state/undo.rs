@@ -5,6 +5,7 @@
 
 mod apply;
 mod fields;
+mod index;
 mod nodes;
 pub(crate) mod plan;
 mod policy;
@@ -20,11 +21,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_proto::state::v1::{FieldKind, JournalRow, SavedNode, SavedUser, TrimJournal};
-use hydrascale_types::{MachineKey, NodeId, Timestamp, UserId};
+use hydrascale_types::{NodeId, Timestamp, UserId};
 use imbl::{OrdMap, OrdSet};
 
 use self::fields::{Field, former};
-use crate::tables::index::OrdMultimap;
+use self::index::{Edit, Index};
 use crate::tables::{Codec, row_bytes};
 use crate::{Entity, Node, RunningTime, State, User};
 
@@ -46,22 +47,10 @@ pub struct Deleted<T> {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Journal {
     pub(crate) rows: OrdMap<u64, Arc<JournalRow>>,
-    index: OrdMultimap<Key, u64>,
+    /// Shared, because the state is cloned for each log entry.
+    index: Arc<Index>,
     share_bytes: OrdMap<Share, u64>,
     shares_by_bytes: OrdSet<(u64, Share)>,
-}
-
-/// Value by which changes are found. All from `Device` on describe a deleted node.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Key {
-    Field(Field),
-    Record(u64),
-    Share(Share),
-    DeletedUser(UserId),
-    DeletedNode(NodeId),
-    Device(MachineKey),
-    Owner(UserId),
-    Address(IpAddr),
 }
 
 /// Changes that displace each other in a full journal.
@@ -88,14 +77,31 @@ impl Share {
 }
 
 impl Journal {
-    /// Returns the changes with this key, the oldest first.
-    fn find(&self, key: Key) -> impl Iterator<Item = &Arc<JournalRow>> {
-        self.index.get(key).filter_map(|id| self.rows.get(id))
+    /// Returns the changes with these IDs.
+    fn find<'a>(
+        &'a self,
+        ids: impl Iterator<Item = &'a u64>,
+    ) -> impl Iterator<Item = &'a Arc<JournalRow>> {
+        ids.filter_map(|id| self.rows.get(id))
+    }
+
+    /// Returns the changes of a field, the oldest first.
+    fn changes_of(&self, field: Field) -> impl Iterator<Item = &Arc<JournalRow>> {
+        self.find(self.index.by_field.get(field))
+    }
+
+    /// Returns the deletions of a user's nodes, the oldest first.
+    fn node_deletions_of(&self, user: UserId) -> impl Iterator<Item = &Arc<JournalRow>> {
+        self.find(self.index.by_owner.get(user))
+    }
+
+    fn has_deleted_node(&self, id: NodeId) -> bool {
+        self.index.by_deleted_node.contains_key(id)
     }
 
     /// Returns true if a deleted node would need this address to return.
     pub(crate) fn holds_address(&self, address: IpAddr) -> bool {
-        !self.rows.is_empty() && self.index.contains_key(Key::Address(address))
+        !self.rows.is_empty() && self.index.by_address.contains_key(address)
     }
 
     fn count(&mut self, share: Share, removed: u64, added: u64) {
@@ -117,7 +123,7 @@ impl State {
 
     /// Returns the IDs of the changes of an audit record that can still be undone.
     pub fn changes_of_record(&self, record: u64) -> Vec<u64> {
-        self.journal.index.get(Key::Record(record)).copied().collect()
+        self.journal.index.by_record.get(record).copied().collect()
     }
 
     /// Returns the deleted nodes of the journal, in the order of their deletion.
@@ -127,19 +133,19 @@ impl State {
 
     /// Returns the deleted nodes of a user, in the order of their deletion.
     pub fn deleted_nodes_of(&self, user: UserId) -> impl Iterator<Item = Deleted<Node>> {
-        self.journal.find(Key::Owner(user)).filter_map(|change| self.as_deleted_node(change))
+        self.journal.node_deletions_of(user).filter_map(|change| self.as_deleted_node(change))
     }
 
     /// Returns the deleted node with this ID.
     pub fn deleted_node(&self, id: NodeId) -> Option<Deleted<Node>> {
-        self.as_deleted_node(self.journal.find(Key::DeletedNode(id)).last()?)
+        self.as_deleted_node(self.journal.find(self.journal.index.by_deleted_node.get(id)).last()?)
     }
 
     /// Returns true if an undo has restored the node, and it has not been online since.
     pub fn is_newly_restored(&self, node: &Node) -> bool {
         let field = Field { kind: FieldKind::Node, id: node.id.0, name: String::new() };
         let last_seen_ms = node.last_seen.map(|at| at.unix_ms());
-        let mut changes = self.journal.find(Key::Field(field));
+        let mut changes = self.journal.changes_of(field);
         changes.any(|change| change.is_undo && Some(change.at_ms) == last_seen_ms)
             && self.map_stream(node.id).is_none()
     }
@@ -151,7 +157,7 @@ impl State {
 
     /// Returns the deleted user with this ID.
     pub fn deleted_user(&self, id: UserId) -> Option<Deleted<User>> {
-        self.as_deleted_user(self.journal.find(Key::DeletedUser(id)).last()?)
+        self.as_deleted_user(self.journal.find(self.journal.index.by_deleted_user.get(id)).last()?)
     }
 
     /// Returns true if a node was deleted as stolen, or by its owner.
@@ -162,7 +168,7 @@ impl State {
     /// Returns true for a deleted node of the journal, and for its approvals.
     pub fn is_restorable(&self, entity: &Entity) -> bool {
         matches!(entity, Entity::Node(id) | Entity::Approval(id, _)
-            if self.journal.index.contains_key(Key::DeletedNode(*id)) && self.node(*id).is_none())
+            if self.journal.has_deleted_node(*id) && self.node(*id).is_none())
     }
 
     /// Returns true if an entity is active, or would be after its node is restored.
@@ -196,33 +202,19 @@ impl State {
 
     pub(crate) fn index_journal(
         &mut self,
-        id: &u64,
+        _id: &u64,
         old: Option<&JournalRow>,
         new: Option<&JournalRow>,
     ) {
         if let Some(row) = old {
-            keys(row).into_iter().for_each(|key| self.journal.index.remove(key, *id));
+            Arc::make_mut(&mut self.journal.index).edit(Edit::Remove, row);
             self.journal.count(Share::of(row), row_bytes(old), 0);
         }
         if let Some(row) = new {
-            keys(row).into_iter().for_each(|key| self.journal.index.insert(key, *id));
+            Arc::make_mut(&mut self.journal.index).edit(Edit::Insert, row);
             self.journal.count(Share::of(row), 0, row_bytes(new));
         }
     }
-}
-
-fn keys(change: &JournalRow) -> Vec<Key> {
-    let mut keys = vec![Key::Field(Field::of(change)), Key::Share(Share::of(change))];
-    keys.extend(change.records.iter().copied().map(Key::Record));
-    keys.extend(saved_user(change).map(|_| Key::DeletedUser(UserId(change.object_id))));
-    if let Some(node) = saved_node(change).and_then(|saved| saved.node) {
-        keys.push(Key::DeletedNode(NodeId(node.id)));
-        keys.extend(MachineKey::from_slice(&node.machine_key).map(Key::Device));
-        keys.extend(node.user_id.map(UserId).map(Key::Owner));
-        keys.extend(node.ipv4.parse().ok().map(Key::Address));
-        keys.extend(node.ipv6.parse().ok().map(Key::Address));
-    }
-    keys
 }
 
 fn is_deletion(change: &JournalRow) -> bool {

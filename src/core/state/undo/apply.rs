@@ -6,7 +6,7 @@ use hydrascale_proto::state::v1::{self, FieldKind, JournalRow, Refusal, RefusalC
 use hydrascale_types::{NodeId, UserId};
 
 use super::fields::{Field, Object, comparable_former, dns_parts, former};
-use super::{Key, is_deletion, policy};
+use super::{is_deletion, policy};
 use crate::apply::commands::Right;
 use crate::apply::result::{OpResult, done, forbidden, invalid, refuse};
 use crate::apply::txn::Txn;
@@ -54,18 +54,18 @@ impl Txn<'_> {
     /// Refuses the change of an object that is gone, or that belongs to someone else.
     fn check_object(&mut self, object: &Object, change: &JournalRow) -> Result<(), Refusal> {
         let is_edit = !matches!(change.kind(), FieldKind::Node | FieldKind::User);
-        let missing = |key: Key| match self.state.journal.index.contains_key(key) {
+        let missing = |is_restorable| match is_restorable {
             true => Err(conflict(reason::undo_object_deleted())),
             false => Err(conflict(reason::undo_object_gone())),
         };
         match object {
             Object::Node(id) => match self.state.node(*id).map(|node| node.is_pending) {
-                None if is_edit => return missing(Key::DeletedNode(*id)),
+                None if is_edit => return missing(self.state.journal.has_deleted_node(*id)),
                 Some(true) => return Err(conflict(reason::undo_node_pending(id))),
                 None | Some(false) => self.touch(|| Entity::Node(*id)),
             },
             Object::User(id) if is_edit && self.state.user(*id).is_none() => {
-                return missing(Key::DeletedUser(*id));
+                return missing(self.state.journal.index.by_deleted_user.contains_key(*id));
             }
             Object::User(id) => self.touch(|| Entity::User(*id)),
             Object::Service(name) => self.check_service_limit(name)?,
@@ -110,7 +110,7 @@ impl Txn<'_> {
 
     pub(super) fn refuse_later_change(&self, field: Field, id: u64) -> Result<(), Refusal> {
         let journal = &self.state.journal;
-        for later in journal.index.get_from(Key::Field(field), id + 1) {
+        for later in journal.index.by_field.get_from(field, id + 1) {
             self.work.add(1);
             if journal.rows.get(later).is_some_and(|change| !change.is_undo && !change.is_automatic)
             {

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use hydrascale_proto::state::v1::{FieldKind, JournalRow, Refusal, SetPolicy, Undo};
 
-use super::Key;
 use super::fields::Field;
 use crate::State;
 use crate::apply::txn::Txn;
@@ -29,7 +28,7 @@ impl State {
     pub(crate) fn policy_undo_targets(&self) -> Vec<u64> {
         let replacement = |id: u64| {
             let field = Field { kind: FieldKind::Policy, id, name: String::new() };
-            self.journal.find(Key::Field(field)).next()
+            self.journal.changes_of(field).next()
         };
         let ranked = BTreeSet::from_iter(self.policy_versions().filter_map(|policy| {
             let end = replacement(policy.version)?;

@@ -9,7 +9,7 @@ use hydrascale_proto::state::v1::{DecideServiceHost, FieldKind, JournalRow, Quot
 use hydrascale_types::{NodeId, UserId};
 
 use super::fields::{Object, Values, node_values, route_list};
-use super::{Key, is_deletion, nodes, users};
+use super::{is_deletion, nodes, users};
 use crate::apply::result::{OpResult, done};
 use crate::apply::txn::Txn;
 use crate::apply::work::{BYTES_PER_STEP, ITEM_STEPS};
@@ -181,7 +181,7 @@ impl Txn<'_> {
 
     fn change_to_evict(&self) -> Option<u64> {
         let (_, largest) = self.state.journal.shares_by_bytes.get_max()?;
-        self.state.journal.index.get(Key::Share(largest.clone())).next().copied()
+        self.state.journal.index.by_share.get(largest.clone()).next().copied()
     }
 
     pub(crate) fn trim_journal(&mut self, op: &TrimJournal) -> OpResult {

@@ -5,7 +5,7 @@ use hydrascale_proto::state::v1::{
 };
 use hydrascale_types::{NodeId, UserId};
 
-use super::{Key, is_deletion, saved_node};
+use super::{is_deletion, saved_node};
 use crate::apply::result::{OpResult, done, forbidden};
 use crate::apply::txn::Txn;
 use crate::apply::work::BYTES_PER_STEP;
@@ -39,9 +39,9 @@ impl Txn<'_> {
         }
         self.mark_stolen(id);
         // The thief also has the keys of the device's earlier nodes.
-        for change in
-            Vec::from_iter(self.state.journal.find(Key::Device(node.machine_key)).cloned())
-        {
+        let journal = &self.state.journal;
+        let earlier = journal.find(journal.index.by_machine.get(node.machine_key));
+        for change in Vec::from_iter(earlier.cloned()) {
             self.mark_stolen(NodeId(change.object_id));
             self.delete_change(change.id);
         }
@@ -80,12 +80,13 @@ impl Txn<'_> {
 
     /// Makes the deletion of a node or a user permanent, or revokes an approval of a deleted node.
     pub(crate) fn revoke_deleted(&mut self, entity: &Entity) {
+        let index = &self.state.journal.index;
         if let Entity::Node(id) = entity {
-            self.delete_changes(Key::DeletedNode(*id));
+            self.delete_changes(index.by_deleted_node.get(*id).copied().collect());
         } else if let Entity::User(id) = entity {
-            self.delete_changes(Key::DeletedUser(*id));
+            self.delete_changes(index.by_deleted_user.get(*id).copied().collect());
         } else if let Entity::Approval(id, _) = entity
-            && self.state.journal.index.contains_key(Key::DeletedNode(*id))
+            && self.state.journal.has_deleted_node(*id)
         {
             self.edit_creation(entity, |row| row.ended = true);
         }
@@ -93,13 +94,13 @@ impl Txn<'_> {
 
     /// Makes the deletions of a user's nodes permanent.
     pub(crate) fn revoke_deleted_nodes_of(&mut self, user: UserId) {
-        self.delete_changes(Key::Owner(user));
+        self.delete_changes(self.state.journal.index.by_owner.get(user).copied().collect());
     }
 
     /// Expires the keys of a user's deleted nodes.
     pub(crate) fn expire_deleted_nodes_of(&mut self, user: UserId) {
         let now_ms = self.now().unix_ms();
-        for change in Vec::from_iter(self.state.journal.find(Key::Owner(user)).cloned()) {
+        for change in Vec::from_iter(self.state.journal.node_deletions_of(user).cloned()) {
             if let Some(mut saved) = saved_node(&change)
                 && let Some(node) = saved.node.as_mut().filter(|node| !node.expired_on_request)
             {
@@ -137,8 +138,8 @@ impl Txn<'_> {
         }
     }
 
-    fn delete_changes(&mut self, key: Key) {
-        for id in Vec::from_iter(self.state.journal.index.get(key).copied()) {
+    fn delete_changes(&mut self, ids: Vec<u64>) {
+        for id in ids {
             self.delete_change(id);
         }
     }
