@@ -23,9 +23,9 @@ const SCRAPE_LIMIT: Duration = Duration::from_secs(60);
 const WAL_MIB_MAX: f64 = 128.0 + 8.0;
 /// Size of the four tables that RocksDB collects before it compacts them, for one table.
 const COMPACTION_MIB: f64 = 16.0;
-/// Allowed growth of the stored data. The undo journals keep about 4.5 KiB of each round, and take
+/// Allowed growth of the stored data. The undo journals keep about 5.5 KiB of each round, and take
 /// longer than a soak to fill.
-const JOURNAL_MIB_PER_ROUND: f64 = 5.0 / 1024.0;
+const JOURNAL_MIB_PER_ROUND: f64 = 6.0 / 1024.0;
 
 /// Series that are metrics of the replicas: name, metric, and growth that counts as noise.
 const GAUGES: [(&str, &str, f64); 8] = [
@@ -164,13 +164,13 @@ mod tests {
 
     #[test]
     fn a_growing_undo_journal_is_not_a_leak() {
-        assert_eq!(verdict(16, 3), "GREEN");
+        assert_eq!(verdict(20, 3), "GREEN");
     }
 
     #[test]
     fn the_allowance_for_the_undo_journal_does_not_hide_a_leak() {
-        assert_eq!(verdict(16, 11), "RED: still growing: other memory, MiB");
+        assert_eq!(verdict(20, 11), "RED: still growing: other memory, MiB");
         assert_eq!(verdict(0, 11), "RED: still growing: other memory, MiB");
-        assert_eq!(verdict(26, 0), "RED: still growing: stored data, MiB");
+        assert_eq!(verdict(30, 0), "RED: still growing: stored data, MiB");
     }
 }

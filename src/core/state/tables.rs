@@ -41,7 +41,7 @@ use crate::routes::routers::Primary;
 use crate::services::ServiceRegion;
 use crate::settings::Resolved;
 use crate::stored::StoredBytes;
-use crate::undo::Journal;
+use crate::undo::{self, Journal};
 use crate::{
     AdditionalTailnets, ApiKey, AuditLog, Change, Directories, Entity, ExtraRecords, Lock,
     MapStream, Node, PendingLogin, PolicyVersion, PreAuthKey, Replica, Service, Services,
@@ -150,7 +150,7 @@ tables! {
         at audit.records, marks nothing, index index_audit_record;
     0xf1 cli_logins: v1::CliLoginRow, key String = |row| row.id.clone(), in Map, marks nothing;
     0xf2 journal: v1::JournalRow, key u64 = |row| row.id,
-        at journal.rows, marks nothing, index index_journal;
+        at journal.rows, marks nothing, index index_journal, index_bytes undo::index_bytes;
     0xf3 stolen_nodes: v1::StolenNodeRow, key NodeId = |row| NodeId(row.node_id), in InlineMap,
         marks nothing;
     0xf4 acme: v1::AcmeRow, in Single, marks flag(acme);

@@ -25,6 +25,7 @@ use hydrascale_types::{NodeId, Timestamp, UserId};
 use imbl::{OrdMap, OrdSet};
 
 use self::fields::{Field, former};
+pub(crate) use self::index::index_bytes;
 use self::index::{Edit, Index};
 use crate::tables::{Codec, row_bytes};
 use crate::{Entity, Node, RunningTime, State, User};

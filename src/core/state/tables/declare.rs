@@ -15,6 +15,8 @@
 //!   - `by(method)` calls `Change::method(state_before, key, new_row)`.
 //! - `index method`: `State::method(key, old_row, new_row)` updates indexes and deadlines after a
 //!   row is written or loaded. It needs `in` or `at`.
+//! - `index_bytes function`: `function(row)` returns the stored bytes of its index entries, if a
+//!   row can have more of them than [`Key::ENTRY_BYTES`](super::key::Key::ENTRY_BYTES) covers.
 //! - `check method`: `State::method(row)` validates a stored row against the rows loaded so far.
 //! - `entity Variant`: the row is a credential. A write needs the caller's authority over this
 //!   `Entity`, and a deletion also deletes the record of its creator.
@@ -34,6 +36,7 @@ macro_rules! tables {
             $(at $group:ident.$member:ident,)?
             marks $mark:ident $(($target:ident))?
             $(, index $index:ident)?
+            $(, index_bytes $index_bytes:path)?
             $(, check $check:ident)?
             $(, entity $entity:ident)?
             $(, writes $writes:ident)?
@@ -69,6 +72,10 @@ macro_rules! tables {
                 }
 
                 mark!($mark $(($target))?);
+
+                $(fn index_bytes(&self) -> u64 {
+                    $index_bytes(self)
+                })?
 
                 $(fn check(&self, state: &State) -> Result<(), RowError> {
                     state.$check(self)

@@ -27,6 +27,11 @@ pub(crate) trait Record: Codec + Footprint {
     /// Adds a write to the change; `new` is `None` for a deletion.
     fn mark(change: &mut Change, before: &State, key: &Self::Key, new: Option<&Self>);
 
+    /// Returns the estimated memory of the index entries that [`Key::ENTRY_BYTES`] does not cover.
+    fn index_bytes(&self) -> u64 {
+        0
+    }
+
     /// Validates a stored row against the rows that were loaded before it.
     fn check(&self, _state: &State) -> Result<(), RowError> {
         Ok(())
@@ -59,7 +64,7 @@ pub(crate) trait Record: Codec + Footprint {
 
 /// Returns the [stored bytes](crate::stored) of a row; zero for none.
 pub(crate) fn row_bytes<R: Record>(row: Option<&R>) -> u64 {
-    row.map_or(0, |row| <R::Key as Key>::ENTRY_BYTES + row.heap_bytes())
+    row.map_or(0, |row| <R::Key as Key>::ENTRY_BYTES + row.index_bytes() + row.heap_bytes())
 }
 
 /// Marks a table that handlers write with `put` and `delete`.

@@ -5,12 +5,15 @@
 
 use std::net::IpAddr;
 
-use hydrascale_proto::state::v1::JournalRow;
+use hydrascale_proto::state::v1::{FieldKind, JournalRow};
 use hydrascale_types::{MachineKey, NodeId, UserId};
 
 use super::fields::Field;
-use super::{Share, saved_node, saved_user};
+use super::{Share, is_deletion, saved_node, saved_user};
 use crate::tables::index::OrdMultimap;
+
+/// Estimated memory of the five entries that only a deleted node has, in half-full tree nodes.
+const DELETED_NODE_BYTES: u64 = 512;
 
 /// IDs of the changes, by each value that they are looked up with.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -66,4 +69,9 @@ impl Edit {
             }
         }
     }
+}
+
+/// Returns the stored bytes of the entries that a change has in addition to the usual ones.
+pub(crate) fn index_bytes(change: &JournalRow) -> u64 {
+    if change.kind() == FieldKind::Node && is_deletion(change) { DELETED_NODE_BYTES } else { 0 }
 }

@@ -20,7 +20,7 @@ use crate::tables::row_bytes;
 use crate::tailnet::isolation::inner;
 use crate::{Authority, Node, State, Undoable};
 
-/// Maximum size of a journal: about 25,000 deleted nodes.
+/// Maximum size of a journal: about 20,000 deleted nodes.
 const JOURNAL_BYTES_MAX: u64 = 64 << 20;
 /// Maximum size of the changes of one operation, so that the journal cannot make a deletion slow.
 const OPERATION_BYTES_MAX: u64 = 8 << 20;
