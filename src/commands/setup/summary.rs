@@ -8,6 +8,7 @@ use hydrascale_api_types::certificate::{GET_CERTIFICATE, RENEW_CERTIFICATE};
 use hydrascale_api_types::cluster::{
     CREATE_JOIN_TOKEN, ClusterReport, CreateJoinToken, GET_CLUSTER_STATUS,
 };
+use hydrascale_api_types::health::HEALTH;
 use hydrascale_cli::{ApiClient, Output};
 use hydrascale_config::{Config, SealingKeySource};
 use hydrascale_doctor::closed_addresses;
@@ -110,7 +111,11 @@ async fn wait_for_replica(api: &ApiClient, config: &Config) -> anyhow::Result<Cl
     let deadline = Instant::now() + WAIT_LIMIT;
     loop {
         let problem = match api.call(GET_CLUSTER_STATUS.call([])).await {
-            Ok(report) if has_joined(&report) => return Ok(report),
+            // The first leader has a quorum before it has created the tailnet.
+            Ok(report) if has_joined(&report) => match api.call(HEALTH.call([])).await {
+                Ok(_) => return Ok(report),
+                Err(error) => error.to_string(),
+            },
             Ok(_) => format!(
                 "it has not caught up with a quorum; check that the other hosts reach {}",
                 config.cluster.peer_advertise

@@ -1,4 +1,5 @@
 mod join;
+mod summary;
 
 use std::fs;
 use std::io::{empty, sink};
