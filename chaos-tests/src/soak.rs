@@ -36,6 +36,8 @@ const CERTIFICATE_LIFETIME: Duration = Duration::from_mins(5);
 const ROTATE_EVERY: u32 = 10;
 /// Time limit at the end until all replicas have the same state.
 const EQUAL_LIMIT: Duration = Duration::from_secs(60);
+/// Name of the count of changes that full undo journals have dropped.
+const EVICTIONS: &str = "evictions from undo journals";
 
 const OPTIONS: Options = Options {
     tls: Tls::Acme,
@@ -67,7 +69,7 @@ pub async fn run(context: &Context, time: Duration) -> Result<Conclusion> {
     let mut soak = Soak {
         context,
         tailnets: Tailnets::start(Churn::start(&cluster, context.seed()).await?).await?,
-        sampler: Sampler::new(time),
+        sampler: Sampler::default(),
         observed: Observed::default(),
         cluster,
         pebble,
@@ -120,7 +122,14 @@ impl Soak<'_> {
 
     async fn round(&mut self) {
         self.observed.rounds += 1;
-        match self.tailnets.round().await {
+        // No setting limits the first tailnet's undo journal, which ordinary rounds take hours to fill.
+        let is_journal_full = self.observed.counts.get(EVICTIONS).is_some_and(|count| *count > 0);
+        let round = if is_journal_full {
+            self.tailnets.round().await
+        } else {
+            self.tailnets.fill_journal().await
+        };
+        match round {
             Ok(latencies) => self.sampler.note(latencies),
             Err(error) => {
                 self.observed.failed_rounds += 1;
@@ -141,6 +150,7 @@ impl Soak<'_> {
         };
         let issued = self.pebble.times("Issued certificate").len() as u64;
         let purged = sum_of(&all, "hydrascale_raft_purged_index") as u64 / REPLICAS as u64;
+        let evicted = sum_of(&all, "hydrascale_proposal_bound_hits_total{bound=\"UndoJournal\"}");
         self.observed.counts = Counts::from([
             ("renewals by ACME", issued.saturating_sub(1)),
             ("registrations with a key", applied("RegisterNode")),
@@ -148,6 +158,7 @@ impl Soak<'_> {
             ("policies", applied("SetPolicy")),
             ("keys deleted by retention", applied("DeletePreAuthKey")),
             ("deletions of old audit records", applied("TrimAudit")),
+            (EVICTIONS, evicted as u64 / REPLICAS as u64),
             ("purged log entries", purged),
             ("deleted tailnets", self.tailnets.deleted),
         ]);

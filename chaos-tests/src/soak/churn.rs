@@ -20,6 +20,8 @@ use tokio::{
 const USER: &str = "people";
 /// Number of nodes with an open map stream.
 const CONNECTED: usize = 6;
+/// Number of nodes that one call of [`Churn::replace_nodes`] adds and deletes.
+const REPLACED: usize = 50;
 /// Time limit for one round.
 const ROUND_LIMIT: Duration = Duration::from_secs(30);
 /// Time limit for the first certificate. A failed order is repeated after two minutes.
@@ -78,7 +80,13 @@ impl Churn {
 
     /// Creates an additional tailnet, whose quotas make its retention short, and returns its churn.
     pub(super) async fn create_tailnet(&mut self, name: &str) -> Result<Self> {
-        let quotas = json!({"keys": 260, "audit_bytes": 200_000, "policy_bytes": 40_000});
+        // The undo journal gets a quarter of `stored_bytes`.
+        let quotas = json!({
+            "keys": 260,
+            "audit_bytes": 200_000,
+            "policy_bytes": 40_000,
+            "stored_bytes": 4 << 20,
+        });
         self.rest.ok("POST", "/tailnet", json!({"name": name, "quotas": quotas})).await?;
         let rest = self.rest.in_tailnet(name);
         let seed = self.random.random();
@@ -119,20 +127,32 @@ impl Churn {
         round.with_context(|| format!("not finished within {ROUND_LIMIT:?}"))?
     }
 
+    /// Adds nodes and deletes as many, which the undo journal keeps.
+    pub(super) async fn replace_nodes(&mut self) -> Result<()> {
+        let replace = async {
+            let key = self.create_key(false).await?;
+            for _ in 0..REPLACED {
+                self.join(Some(&key), false).await?;
+                self.remove_oldest().await?;
+            }
+            Ok(())
+        };
+        let replaced = timeout(ROUND_LIMIT, Box::pin(replace)).await;
+        replaced.with_context(|| format!("{REPLACED} nodes not replaced within {ROUND_LIMIT:?}"))?
+    }
+
     async fn steps(&mut self) -> Result<Latencies> {
         let turn = self.rounds % 4;
         let ephemeral = turn == 0;
         let interactive = turn == 1 && self.has_logins;
-        let key = json!({"user": self.user_id, "ephemeral": ephemeral, "reusable": true, "lifetimeMs": 60_000});
         let begin = Instant::now();
-        let made = self.rest.ok("POST", "/preauthkey", key).await?;
+        let key = self.create_key(ephemeral).await?;
         let write = begin.elapsed();
         // In a round with an interactive login, the key expires unused.
-        let key = made["preAuthKey"]["key"].as_str().context("no key")?;
-        let join = self.join((!interactive).then_some(key), ephemeral).await?;
+        let join = self.join((!interactive).then_some(&key), ephemeral).await?;
         if !interactive {
             // At this rate, the audit log's chain of logins reaches its size limit within an hour.
-            self.join(Some(key), ephemeral).await?;
+            self.join(Some(&key), ephemeral).await?;
         }
         self.remove_oldest().await?;
         self.set_policy().await?;
@@ -142,6 +162,13 @@ impl Churn {
             _ => {}
         }
         Ok(Latencies { write, join })
+    }
+
+    /// Returns a new pre-auth key, which is reusable and expires after a minute.
+    async fn create_key(&self, ephemeral: bool) -> Result<String> {
+        let key = json!({"user": self.user_id, "ephemeral": ephemeral, "reusable": true, "lifetimeMs": 60_000});
+        let made = self.rest.ok("POST", "/preauthkey", key).await?;
+        Ok(made["preAuthKey"]["key"].as_str().context("no key")?.to_owned())
     }
 
     /// Connects a new node, which logs in interactively if it has no key.

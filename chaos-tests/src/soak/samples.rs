@@ -11,7 +11,6 @@ use hydrascale_kit::{
 use tokio::time::Instant;
 
 use super::{
-    ROUND_EVERY,
     churn::Latencies,
     verdict::{Rule, Series, percentile},
 };
@@ -23,9 +22,6 @@ const SCRAPE_LIMIT: Duration = Duration::from_secs(60);
 const WAL_MIB_MAX: f64 = 128.0 + 8.0;
 /// Size of the four tables that RocksDB collects before it compacts them, for one table.
 const COMPACTION_MIB: f64 = 16.0;
-/// Allowed growth of the stored data. The undo journals keep about 5.5 KiB of each round, and take
-/// longer than a soak to fill.
-const JOURNAL_MIB_PER_ROUND: f64 = 6.0 / 1024.0;
 
 /// Series that are metrics of the replicas: name, metric, and growth that counts as noise.
 const GAUGES: [(&str, &str, f64); 8] = [
@@ -51,21 +47,14 @@ pub(super) async fn scrape(cluster: &Cluster) -> Result<Vec<String>> {
 }
 
 /// Measurements since the last sample.
+#[derive(Default)]
 pub(super) struct Sampler {
-    /// Allowed growth of the undo journals in a quarter of the soak.
-    journal_mib: f64,
     latencies: Vec<Latencies>,
     /// Time of the last sample, and the CPU seconds of each replica until then.
     cpu: Option<(Instant, Vec<f64>)>,
 }
 
 impl Sampler {
-    /// Returns the sampler for a soak of this duration.
-    pub(super) fn new(time: Duration) -> Self {
-        let rounds = (time / 4).div_duration_f64(ROUND_EVERY);
-        Self { journal_mib: rounds * JOURNAL_MIB_PER_ROUND, latencies: Vec::new(), cpu: None }
-    }
-
     pub(super) fn note(&mut self, latencies: Latencies) {
         self.latencies.push(latencies);
     }
@@ -84,13 +73,16 @@ impl Sampler {
         let mut wal = Vec::new();
         for replica in cluster.replicas() {
             // Without the pages of the executable, which the kernel loads and drops at any time.
-            memory.push(replica.memory("RssAnon")? as f64);
+            memory.push(replica.memory("RssAnon")? as f64 / MIB);
             let is_wal = |path: &Path| path.extension().is_some_and(|extension| extension == "log");
             disk.push(size(&replica.data(), &|path| !is_wal(path)) as f64 / MIB);
             wal.push(size(&replica.data(), &is_wal) as f64 / MIB);
         }
-        self.add_memory(all, &memory, &each("hydrascale_stored_bytes"));
+        let stored = Vec::from_iter(each("hydrascale_stored_bytes").iter().map(|sum| sum / MIB));
+        let other = Vec::from_iter(memory.iter().zip(&stored).map(|(total, part)| total - part));
         let mut add = |name, rule, values: &[f64]| Series::named(all, name, rule).push(values);
+        add("stored data, MiB", Rule::Peak(0.0), &stored);
+        add("other memory, MiB", Rule::Peak(0.0), &other);
         add("disk without WAL, MiB", Rule::Peak(COMPACTION_MIB), &disk);
         add("write-ahead log, MiB", Rule::AtMost(WAL_MIB_MAX), &wal);
         for (name, metric, noise) in GAUGES {
@@ -113,18 +105,6 @@ impl Sampler {
         Ok(())
     }
 
-    /// Splits the resident bytes of each replica into its stored data and the rest, so that the
-    /// allowance for the undo journals cannot hide a leak in the rest.
-    fn add_memory(&self, all: &mut Vec<Series>, resident: &[f64], stored: &[f64]) {
-        let (data, rest): (Vec<f64>, Vec<f64>) = resident
-            .iter()
-            .zip(stored)
-            .map(|(total, part)| (part / MIB, (total - part) / MIB))
-            .unzip();
-        Series::named(all, "stored data, MiB", Rule::Peak(self.journal_mib)).push(&data);
-        Series::named(all, "other memory, MiB", Rule::Peak(0.0)).push(&rest);
-    }
-
     /// Returns the load of each replica since the last call, in percent of a core.
     fn load(&mut self, seconds: Vec<f64>) -> Option<Vec<f64>> {
         let (since, before) = self.cpu.replace((Instant::now(), seconds.clone()))?;
@@ -143,34 +123,4 @@ fn size(dir: &Path, chosen: &dyn Fn(&Path) -> bool) -> u64 {
         Ok(_) | Err(_) => 0,
     });
     sizes.sum()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::verdict::Observed;
-    use super::*;
-
-    /// Judges two hours in which the stored data and the other memory grow by these MiB per hour.
-    fn verdict(stored_rate: u32, other_rate: u32) -> String {
-        let sampler = Sampler::new(Duration::from_hours(2));
-        let mut observed = Observed { finished: true, ..Observed::default() };
-        for minute in 0..120 {
-            let bytes = |start: u32, rate: u32| f64::from(start * 60 + rate * minute) / 60.0 * MIB;
-            let (stored, other) = (bytes(20, stored_rate), bytes(80, other_rate));
-            sampler.add_memory(&mut observed.series, &[stored + other], &[stored]);
-        }
-        observed.verdict()
-    }
-
-    #[test]
-    fn a_growing_undo_journal_is_not_a_leak() {
-        assert_eq!(verdict(20, 3), "GREEN");
-    }
-
-    #[test]
-    fn the_allowance_for_the_undo_journal_does_not_hide_a_leak() {
-        assert_eq!(verdict(20, 11), "RED: still growing: other memory, MiB");
-        assert_eq!(verdict(0, 11), "RED: still growing: other memory, MiB");
-        assert_eq!(verdict(30, 0), "RED: still growing: stored data, MiB");
-    }
 }

@@ -39,6 +39,12 @@ impl Tailnets {
         Ok(latencies)
     }
 
+    /// Performs a round that also deletes many nodes, in the first tailnet only.
+    pub(super) async fn fill_journal(&mut self) -> Result<Latencies> {
+        self.first.replace_nodes().await?;
+        self.first.round().await
+    }
+
     async fn replace_temporary(&mut self) -> Result<()> {
         // Its nodes are still connected during the deletion.
         if let Some((name, _connected)) = self.temporary.take() {
