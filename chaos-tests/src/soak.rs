@@ -36,8 +36,6 @@ const CERTIFICATE_LIFETIME: Duration = Duration::from_mins(5);
 const ROTATE_EVERY: u32 = 10;
 /// Time limit at the end until all replicas have the same state.
 const EQUAL_LIMIT: Duration = Duration::from_secs(60);
-/// Name of the count of changes that full undo journals have dropped.
-const EVICTIONS: &str = "evictions from undo journals";
 
 const OPTIONS: Options = Options {
     tls: Tls::Acme,
@@ -122,14 +120,7 @@ impl Soak<'_> {
 
     async fn round(&mut self) {
         self.observed.rounds += 1;
-        // No setting limits the first tailnet's undo journal, which ordinary rounds take hours to fill.
-        let is_journal_full = self.observed.counts.get(EVICTIONS).is_some_and(|count| *count > 0);
-        let round = if is_journal_full {
-            self.tailnets.round().await
-        } else {
-            self.tailnets.fill_journal().await
-        };
-        match round {
+        match self.tailnets.round().await {
             Ok(latencies) => self.sampler.note(latencies),
             Err(error) => {
                 self.observed.failed_rounds += 1;
@@ -158,7 +149,7 @@ impl Soak<'_> {
             ("policies", applied("SetPolicy")),
             ("keys deleted by retention", applied("DeletePreAuthKey")),
             ("deletions of old audit records", applied("TrimAudit")),
-            (EVICTIONS, evicted as u64 / REPLICAS as u64),
+            ("evictions from undo journals", evicted as u64 / REPLICAS as u64),
             ("purged log entries", purged),
             ("deleted tailnets", self.tailnets.deleted),
         ]);

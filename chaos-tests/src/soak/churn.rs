@@ -20,8 +20,9 @@ use tokio::{
 const USER: &str = "people";
 /// Number of nodes with an open map stream.
 const CONNECTED: usize = 6;
-/// Number of nodes that one call of [`Churn::replace_nodes`] adds and deletes.
-const REPLACED: usize = 50;
+/// Number of nodes that one call of [`Churn::replace_nodes`] adds and deletes. About 46,000 deleted
+/// nodes fill the first tailnet's undo journal, so it is full before the middle of a soak.
+const REPLACED: usize = 16;
 /// Time limit for one round.
 const ROUND_LIMIT: Duration = Duration::from_secs(30);
 /// Time limit for the first certificate. A failed order is repeated after two minutes.

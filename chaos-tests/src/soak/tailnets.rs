@@ -28,6 +28,7 @@ impl Tailnets {
     pub(super) async fn round(&mut self) -> Result<Latencies> {
         let round = self.rounds;
         self.rounds += 1;
+        self.first.replace_nodes().await?;
         let latencies = self.first.round().await?;
         match (round % 4, &mut self.temporary) {
             _ if round.is_multiple_of(REPLACE_EVERY) => self.replace_temporary().await?,
@@ -37,12 +38,6 @@ impl Tailnets {
             _ => {}
         }
         Ok(latencies)
-    }
-
-    /// Performs a round that also deletes many nodes, in the first tailnet only.
-    pub(super) async fn fill_journal(&mut self) -> Result<Latencies> {
-        self.first.replace_nodes().await?;
-        self.first.round().await
     }
 
     async fn replace_temporary(&mut self) -> Result<()> {
