@@ -29,7 +29,7 @@ const GAUGES: [(&str, &str, f64); 8] = [
     ("threads", "process_threads", 3.0),
     ("nodes", "hydrascale_nodes", 5.0),
     // Retention deletes the keys of a minute at once.
-    ("pre-auth keys", "hydrascale_stored_pre_auth_keys", 120.0),
+    ("pre-auth keys", "hydrascale_stored_pre_auth_keys", 60.0),
     ("API keys", "hydrascale_stored_api_keys", 3.0),
     ("pending logins", "hydrascale_stored_pending_logins", 3.0),
     ("policy versions", "hydrascale_stored_policy_versions", 0.0),
