@@ -15,7 +15,7 @@ PROGRAMS = {
         "$SKIPPED") echo 'test result: ok. 0 passed; 0 failed; 1 ignored' ;;
         *) echo 'test result: ok. 1 passed; 0 failed; 0 ignored' ;;
     esac""",
-    "bin/make": 'case $1 in dist*) out=${2#DIST=}${1#dist}; mkdir -p "$out"; echo "$COMPILER" | cat - src/main.rs >"$out/hydrascale";; *) [ "$*" != "$FAILING" ]; esac',
+    "bin/make": 'case $1 in dist*) out=${2#DIST=}${1#dist}; mkdir -p "$out"; echo "$COMPILER" | cat - src/main.rs >"$out/hydrascale";; *) $MEANWHILE; [ "$*" != "$FAILING" ]; esac',
     ".ci/scenario-runner": "echo runner",
     ".ci/tools": "",
     ".ci/report": "",
@@ -82,6 +82,10 @@ class Release(unittest.TestCase):
     def test_a_parallel_run_records_neither_failed_nor_skipped_scenarios(self):
         self.check("JOBS=2 FAILING=failover::second SKIPPED=guides::README", succeeds=False)
         self.assertEqual(self.check(), ["failover::second", "guides::README"])
+
+    def test_a_step_keeps_the_hash_of_a_build_that_finished_while_it_ran(self):
+        self.check("MEANWHILE='.ci/release-check dist'", succeeds=False, step="year")
+        self.assertIn("SHA-256 of dist:", self.shell("cat .github/RELEASE_CHECK.md"))
 
     def test_a_fix_repeats_the_named_steps_and_records_the_others_as_carried_over(self):
         self.check()
