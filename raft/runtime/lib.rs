@@ -1,6 +1,7 @@
-//! What the tasks of a replica share without depending on Raft: timers that expire together, and the
-//! text of an error for a log line.
+//! What the tasks of a replica share without depending on Raft: timers that expire together, rate
+//! limits, and the text of an error for a log line.
 
+pub mod rate;
 pub mod timers;
 
 use std::error::Error;

@@ -7,7 +7,6 @@ mod responses;
 
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::num::NonZeroU32;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -15,10 +14,10 @@ use axum::body::{Body, HttpBody as _};
 use axum::http::header::CONTENT_LENGTH;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use http_body_util::BodyExt;
 use hydrascale_net::client_address::ClientAddress;
 use hydrascale_net::metrics::CounterBy;
+use hydrascale_runtime::rate::{KeyedRateLimiter, Rate};
 use hydrascale_state::State;
 use hydrascale_state::secret::SecretText;
 use hydrascale_types::TailnetId;
@@ -28,7 +27,7 @@ use prometheus_client::encoding::EncodeLabelValue;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use self::responses::{Charge, Ledger};
 pub(super) use self::responses::{Recipient, ResponseBudget};
@@ -43,8 +42,7 @@ pub(super) const EXPENSIVE_MAX: usize = 4;
 const EXPENSIVE_WAIT: Duration = Duration::from_secs(10);
 /// Rate and burst of the requests of a source with a credential that this replica does not know.
 /// Each causes a request to the leader, because the credential may be new.
-const UNKNOWN_CREDENTIALS: Quota = Quota::per_second(NonZeroU32::new(10).expect("not zero"))
-    .allow_burst(NonZeroU32::new(200).expect("not zero"));
+const UNKNOWN_CREDENTIALS: Rate = Rate::per_second(10).with_burst(200);
 /// Maximum number of sources with a rate of their own; further ones share one.
 const SOURCES_MAX: usize = 4096;
 
@@ -115,7 +113,7 @@ impl<T> AsRef<[u8]> for GuardedBytes<T> {
 pub struct ApiLimits {
     callers: Mutex<HashMap<String, Weak<Slots>>>,
     response_budgets: Mutex<HashMap<TailnetId, Weak<Mutex<Ledger>>>>,
-    sources: DefaultKeyedRateLimiter<Option<IpAddr>>,
+    sources: KeyedRateLimiter<Option<IpAddr>>,
     metrics: ApiMetrics,
 }
 
@@ -133,7 +131,7 @@ impl Default for ApiLimits {
         Self {
             callers: Mutex::default(),
             response_budgets: Mutex::default(),
-            sources: RateLimiter::keyed(UNKNOWN_CREDENTIALS),
+            sources: KeyedRateLimiter::new(UNKNOWN_CREDENTIALS),
             metrics: ApiMetrics::default(),
         }
     }
@@ -222,13 +220,14 @@ impl ApiLimits {
 
     /// Counts a request whose credential the local state does not accept.
     pub(super) fn count_invalid(&self, source: Option<&ClientAddress>) -> Result<(), ApiError> {
-        let has_room = self.sources.len() < SOURCES_MAX;
+        let now = Instant::now();
+        let has_room = self.sources.key_count() < SOURCES_MAX;
         let network = source.and_then(|address| address.network()).filter(|_| has_room);
-        let counted = self.sources.check_key(&network);
+        let counted = self.sources.check(network, now);
         let detail = "too many invalid credentials; check yours and try again later";
         counted.map_err(|_| self.refuse(Limit::UnknownCredentials, detail))?;
         if !has_room {
-            self.sources.retain_recent();
+            self.sources.prune(now);
         }
         Ok(())
     }

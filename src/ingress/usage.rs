@@ -6,6 +6,7 @@ use std::num::{NonZeroU32, NonZeroUsize};
 use std::time::Duration;
 
 use hydrascale_budget::Source;
+use hydrascale_runtime::rate::TokenBucket;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -34,8 +35,7 @@ struct Shares<K>(HashMap<K, Share>);
 #[derive(Default)]
 struct Share {
     connections: usize,
-    /// Time at which the traffic so far would end at the allowed rate.
-    busy_until: Option<Instant>,
+    traffic: TokenBucket,
 }
 
 /// Share of one connection; it counts until it is dropped.
@@ -132,9 +132,8 @@ impl<K: Eq + Hash> Shares<K> {
 
     fn charge(&mut self, key: &K, cost: Duration, now: Instant) -> Duration {
         self.0.get_mut(key).map_or(Duration::ZERO, |share| {
-            let until = share.busy_until.map_or(now, |until| until.max(now)) + cost;
-            share.busy_until = Some(until);
-            until.saturating_duration_since(now + BURST)
+            share.traffic.charge(cost, now);
+            share.traffic.debt(BURST, now)
         })
     }
 }

@@ -1,12 +1,10 @@
 //! Rate of the actions of sources that are not preferred: connections and requests. All IPv6
 //! sources of a /48 share one rate.
-//!
-//! Each limit is one time that every action advances (the generic cell rate algorithm). An action
-//! is refused if that time would be too far in the future.
 
 use std::collections::HashMap;
 use std::time::Duration;
 
+use hydrascale_runtime::rate::TokenBucket;
 use tokio::time::Instant;
 
 use crate::Source;
@@ -31,8 +29,8 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(crate) struct Rates {
-    sources: HashMap<Source, Instant>,
-    total: Option<Instant>,
+    sources: HashMap<Source, TokenBucket>,
+    total: TokenBucket,
     swept_at: Option<Instant>,
 }
 
@@ -41,18 +39,18 @@ impl Rates {
     pub(crate) fn try_charge(&mut self, source: Source, now: Instant) -> bool {
         self.sweep(now);
         let source = source.site();
-        let advance = |time: Option<Instant>, cost, credit| {
-            Some(time.map_or(now, |time| time.max(now)) + cost).filter(|to| *to <= now + credit)
-        };
-        let total = advance(self.total, TOTAL_COST, TOTAL_CREDIT);
-        let cost = total.map_or(OVERLOAD_COST, |_| SOURCE_COST);
+        // Copies, so that a refused action costs nothing in either bucket.
+        let mut total = self.total;
+        let is_within_total = total.try_take(TOTAL_COST, TOTAL_CREDIT, now).is_ok();
+        let cost = if is_within_total { SOURCE_COST } else { OVERLOAD_COST };
         let old = self.sources.get(&source).copied();
-        let Some(own) = advance(old, cost, SOURCE_CREDIT) else {
+        let mut own = old.unwrap_or_default();
+        if own.try_take(cost, SOURCE_CREDIT, now).is_err() {
             return false;
-        };
-        self.total = total.or(self.total);
+        }
+        self.total = total;
         if old.is_none() && self.sources.len() >= SOURCES_MAX {
-            return total.is_some();
+            return is_within_total;
         }
         self.sources.insert(source, own);
         true
@@ -60,7 +58,7 @@ impl Rates {
 
     fn sweep(&mut self, now: Instant) {
         if self.swept_at.is_none_or(|at| now - at >= SWEEP_INTERVAL) {
-            self.sources.retain(|_, time| *time > now);
+            self.sources.retain(|_, bucket| !bucket.is_full(now));
             self.swept_at = Some(now);
         }
     }

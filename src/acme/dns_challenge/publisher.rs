@@ -1,24 +1,22 @@
 //! Publishes the challenges of nodes, and deletes them when they are no longer needed.
 
-use std::num::NonZeroU32;
 use std::time::Duration;
 
-use governor::clock::{Clock, DefaultClock};
-use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use hydrascale_cluster::{Alarm, Cluster, ProposeError};
 use hydrascale_netmap::dns::challenge_name;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AddDnsChallenge, DeleteDnsChallenge, DnsChallenge};
+use hydrascale_runtime::rate::{KeyedRateLimiter, Rate};
 use hydrascale_state::{Node, State};
 use hydrascale_types::{FindingCode, NodeId, Timestamp};
 use tokio::sync::Semaphore;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::metrics::{DnsMetrics, Limit};
 use super::provider::{Provider, ProviderError, TxtRecord};
 
 /// Requests of a node to one replica. Each is a replicated write, and an order needs at most two.
-const REQUESTS_PER_MINUTE: NonZeroU32 = NonZeroU32::new(10).expect("the rate is not zero");
+const REQUESTS_PER_MINUTE: u32 = 10;
 /// Maximum number of challenges that this replica publishes at the same time. Each has connections
 /// to the provider.
 const PUBLICATIONS_MAX: usize = 128;
@@ -41,7 +39,7 @@ pub struct Publisher {
     cluster: Cluster,
     base_domain: String,
     provider: Option<Box<dyn Provider>>,
-    requests: DefaultKeyedRateLimiter<NodeId>,
+    requests: KeyedRateLimiter<NodeId>,
     publications: Semaphore,
     metrics: DnsMetrics,
 }
@@ -68,7 +66,7 @@ impl Publisher {
             cluster,
             base_domain: base_domain.to_owned(),
             provider,
-            requests: RateLimiter::keyed(Quota::per_minute(REQUESTS_PER_MINUTE)),
+            requests: KeyedRateLimiter::new(Rate::per_minute(REQUESTS_PER_MINUTE)),
             publications: Semaphore::new(PUBLICATIONS_MAX),
             metrics: DnsMetrics::default(),
         }
@@ -103,10 +101,8 @@ impl Publisher {
     /// # Cancel safety
     /// The challenge is stored before the provider gets it, so its record is always deleted later.
     pub async fn publish(&self, node: &Node, name: &str, value: &str) -> Result<(), PublishError> {
-        self.requests.check_key(&node.id).map_err(|until| {
-            let wait = until.wait_time_from(DefaultClock::default().now());
-            self.too_many(Limit::Requests, wait)
-        })?;
+        let taken = self.requests.check(node.id, Instant::now());
+        taken.map_err(|wait| self.too_many(Limit::Requests, wait))?;
         let slot = self.publications.try_acquire();
         let _slot = slot.map_err(|_| self.too_many(Limit::Publications, LIMIT_RETRY_DELAY))?;
         let op = Op::AddDnsChallenge(AddDnsChallenge {
@@ -136,7 +132,6 @@ impl Publisher {
     pub async fn run_cleanup(&self, clock: fn() -> Timestamp) {
         loop {
             sleep(CLEANUP_INTERVAL).await;
-            self.requests.retain_recent();
             if self.cluster.leads()
                 && let Err(error) = self.clean_up(clock()).await
             {

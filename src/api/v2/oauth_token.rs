@@ -2,7 +2,6 @@
 //! tokens and errors are also those of the token exchange.
 
 use std::collections::BTreeSet;
-use std::num::NonZeroU32;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -12,13 +11,14 @@ use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Form, Json, Router, routing};
-use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use hydrascale_cluster::{Attempt, AuditEvent, Limit};
 use hydrascale_proto::state::v1::{CreateOauthToken, IdTokenProof, OauthClientRow};
+use hydrascale_runtime::rate::{KeyedRateLimiter, Rate};
 use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::secret::{SecretKind, SecretText};
 use hydrascale_state::{OAUTH_TOKEN_LIFETIME, Part};
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 use tokio::time::timeout;
 use utoipa::ToSchema;
 
@@ -37,9 +37,9 @@ pub(crate) const FORM_BYTES_MAX: usize = 16 * 1024;
 pub(crate) const FORM_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Tokens per minute for one client on one replica. Each costs a log entry, even for a client that
 /// can only read.
-const TOKENS_PER_MINUTE_MAX: NonZeroU32 = NonZeroU32::new(300).unwrap();
+const TOKENS_PER_MINUTE_MAX: u32 = 300;
 
-pub(super) type Limiter = Arc<DefaultKeyedRateLimiter<String>>;
+pub(super) type Limiter = Arc<KeyedRateLimiter<String>>;
 
 /// Charges a request to the rate limit of its client once, however many attempts it takes.
 pub(super) struct RateCharge {
@@ -54,8 +54,7 @@ impl RateCharge {
 
     fn check(&self, api: &ApiState, client: &OauthClientRow) -> Result<(), ApiError> {
         let is_allowed = self.is_allowed.get_or_init(|| {
-            self.limiter.retain_recent();
-            let taken = self.limiter.check_key(&client.id);
+            let taken = self.limiter.check(client.id.clone(), Instant::now());
             taken.inspect_err(|_| api.cluster.metrics().limit_hit(Limit::OauthTokens)).is_ok()
         });
         let detail = "this client is requesting too many tokens: reuse each one until it expires";
@@ -65,7 +64,7 @@ impl RateCharge {
 
 /// Returns the routes, which authenticate their requests themselves.
 pub(crate) fn routes() -> Router<ApiState> {
-    let limiter: Limiter = Arc::new(RateLimiter::keyed(Quota::per_minute(TOKENS_PER_MINUTE_MAX)));
+    let limiter: Limiter = Arc::new(KeyedRateLimiter::new(Rate::per_minute(TOKENS_PER_MINUTE_MAX)));
     Router::new()
         .route(TOKEN_PATH, routing::post(issue))
         .route(EXCHANGE_PATH, routing::post(exchange))

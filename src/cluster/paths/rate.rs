@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use hydrascale_runtime::rate::TokenBucket;
 use hydrascale_types::NodeId;
 use tokio::time::Instant;
 
@@ -13,23 +14,18 @@ const DISCO_KEY_COST: Duration = Duration::from_secs(1);
 /// Total cost of a burst: far more than a start or a change of networks needs.
 const BURST: Duration = Duration::from_secs(10);
 
-/// Time at which each node has its whole burst again.
+/// Buckets of the nodes that have reported recently.
 #[derive(Default)]
-pub(super) struct RateLimit(BTreeMap<NodeId, Instant>);
+pub(super) struct RateLimit(BTreeMap<NodeId, TokenBucket>);
 
 impl RateLimit {
     /// Counts a report; returns false if it must wait.
     pub(super) fn try_take(&mut self, node: NodeId, has_new_key: bool, now: Instant) -> bool {
-        let refilled_at = self.0.entry(node).or_insert(now);
-        let is_allowed = *refilled_at < now + BURST;
-        if is_allowed {
-            let cost = if has_new_key { DISCO_KEY_COST } else { REPORT_COST };
-            *refilled_at = now.max(*refilled_at) + cost;
-        }
-        is_allowed
+        let cost = if has_new_key { DISCO_KEY_COST } else { REPORT_COST };
+        self.0.entry(node).or_default().try_overdraw(cost, BURST, now)
     }
 
     pub(super) fn prune(&mut self, now: Instant) {
-        self.0.retain(|_, refilled_at| *refilled_at > now);
+        self.0.retain(|_, bucket| !bucket.is_full(now));
     }
 }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use hydrascale_proto::state::v1::Quota;
 use hydrascale_proto::state::v1::caller::Credential;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_runtime::rate::TokenBucket;
 use hydrascale_state::{Entity, Queue, State};
 use hydrascale_types::UserId;
 use parking_lot::Mutex;
@@ -134,8 +135,8 @@ impl ChangeRate {
 struct FairQueue {
     /// Gates by depth and name. Changes pass them by descending depth, which rules out a deadlock.
     gates: Mutex<BTreeMap<(usize, String), Arc<Semaphore>>>,
-    /// Time up to which the quota is used. The next change holds the lock while it waits.
-    used_until: tokio::sync::Mutex<Option<Instant>>,
+    /// The next change holds the lock while it waits.
+    quota: tokio::sync::Mutex<TokenBucket>,
 }
 
 /// Gates of one change, in the order in which it passes them.
@@ -156,11 +157,13 @@ impl FairQueue {
     }
 
     async fn pace(&self, kind: Queue, rate: u64, view: &View, metrics: &ClusterMetrics) {
-        let mut used_until = self.used_until.lock().await;
+        let mut quota = self.quota.lock().await;
         let now = Instant::now();
         let interval = Duration::from_nanos(1_000_000_000 / rate.max(1));
-        let next = used_until.map_or(now, |at| at.max(now)) + interval;
-        let mut wait = (next - now).saturating_sub(BURST);
+        // A copy, so that a change that stops waiting has used nothing.
+        let mut charged = *quota;
+        charged.charge(interval, now);
+        let mut wait = charged.debt(BURST, now);
         // Registrations have no turns to protect, and wait for the share in their batcher.
         if kind != Queue::Registration {
             wait = wait.max(view.log_share.account(kind).debt());
@@ -169,7 +172,7 @@ impl FairQueue {
             metrics.limit_hit(Limit::LogShare);
             sleep_until(now + wait).await;
         }
-        *used_until = Some(next);
+        *quota = charged;
     }
 }
 

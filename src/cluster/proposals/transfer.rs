@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use hydrascale_net::cpu_share::Account;
 use hydrascale_types::Timestamp;
-use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -32,8 +31,6 @@ const TOLERANCE: Duration = Duration::from_millis(200);
 const MICROS_PER_BYTE_MAX: u64 = 20;
 /// Delay from which this replica is catching up, so that the entry is free.
 const DELAY_MAX: Duration = Duration::from_secs(60);
-/// A share is this fraction of the links' time.
-const SHARES: u32 = 10;
 /// Time whose share can be used at once: enough for TCP's slow start between continents.
 const BURST: Duration = Duration::from_secs(20);
 /// Longest debt: enough for a large policy from each of seven replicas at 250 kB/s.
@@ -86,18 +83,14 @@ impl TransferMeter {
 
 /// Share of one of a tailnet's queues in the time of the links.
 pub(super) struct TransferShare {
-    /// Time up to which the share is used.
-    used_until: Mutex<Option<Instant>>,
-    /// Only averages the load; its debt is too short for a link.
-    average: Account,
+    account: Account,
     unpaid_bytes: Arc<Semaphore>,
 }
 
 impl Default for TransferShare {
     fn default() -> Self {
         Self {
-            used_until: Mutex::default(),
-            average: Account::default(),
+            account: Account::new(BURST, DEBT_MAX),
             unpaid_bytes: Arc::new(Semaphore::new(UNPAID_BYTES_MAX)),
         }
     }
@@ -105,21 +98,17 @@ impl Default for TransferShare {
 
 impl TransferShare {
     pub(super) fn charge(&self, time: Duration) {
-        self.average.charge(time);
-        let now = Instant::now();
-        let mut used_until = self.used_until.lock();
-        let from = used_until.map_or(now, |until| until.max(now));
-        *used_until = Some((from + time * SHARES).min(now + BURST + DEBT_MAX));
+        self.account.charge(time);
     }
 
     /// Returns the recent fraction of the links' time; at least a full share while there is a debt.
     pub(super) fn load(&self) -> f64 {
-        let owed = if self.is_overdrawn() { 1.0 / f64::from(SHARES) } else { 0.0 };
-        self.average.load().max(owed)
+        let owed = if self.is_overdrawn() { Account::SHARE } else { 0.0 };
+        self.account.load().max(owed)
     }
 
     pub(super) fn is_overdrawn(&self) -> bool {
-        !self.debt().is_zero()
+        !self.account.debt().is_zero()
     }
 
     /// Waits until a large proposal may be queued. The permit must live until it is applied.
@@ -139,7 +128,7 @@ impl TransferShare {
             return Err(refuse("the tailnet's last large change is still in progress".to_owned()));
         };
         loop {
-            let debt = self.debt();
+            let debt = self.account.debt();
             if debt.is_zero() {
                 return Ok(permit);
             }
@@ -153,10 +142,5 @@ impl TransferShare {
             metrics.limit_hit(Limit::LogShare);
             sleep(debt).await;
         }
-    }
-
-    fn debt(&self) -> Duration {
-        let used_until = *self.used_until.lock();
-        used_until.map_or(Duration::ZERO, |until| until - (Instant::now() + BURST))
     }
 }

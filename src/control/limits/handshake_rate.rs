@@ -10,6 +10,7 @@ use hydrascale_budget::Source;
 use hydrascale_net::acceptor::Connection;
 use hydrascale_net::client_address::ClientAddress;
 use hydrascale_net::cpu_share::was_contended;
+use hydrascale_runtime::rate::TokenBucket;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -28,9 +29,9 @@ const CONTENTION_PERIOD: Duration = Duration::from_secs(5);
 /// Number of sources at which all are forgotten. A busy one gains only another burst.
 const SOURCES_MAX: usize = 4096;
 
-/// Time up to which each source has used its rates: one for nodes, and one for web clients.
+/// Buckets of each source: one for nodes, and one for web clients.
 #[derive(Default)]
-pub(crate) struct HandshakeRate(Mutex<BTreeMap<(Source, bool), Instant>>);
+pub(crate) struct HandshakeRate(Mutex<BTreeMap<(Source, bool), TokenBucket>>);
 
 impl HandshakeRate {
     /// Counts a handshake, and returns its delay. `is_web` means a browser or an API client.
@@ -43,10 +44,10 @@ impl HandshakeRate {
         if sources.len() >= SOURCES_MAX {
             sources.clear();
         }
-        let used_until = sources.entry((source, is_web)).or_insert(now);
+        let bucket = sources.entry((source, is_web)).or_default();
         let delay_max = if is_web { WEB_DELAY_MAX } else { DELAY_MAX };
-        *used_until = (now.max(*used_until) + INTERVAL).min(now + BURST + delay_max);
-        used_until.saturating_duration_since(now + BURST)
+        bucket.charge_capped(INTERVAL, BURST + delay_max, now);
+        bucket.debt(BURST, now)
     }
 }
 

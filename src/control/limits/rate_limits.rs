@@ -1,12 +1,12 @@
 //! Rate limits for logins: each is a replicated write that an unknown client can cause. SSH checks
 //! have a separate limiter, so that unknown clients cannot block them.
 
-use std::num::NonZeroU32;
+use std::time::Duration;
 
-use governor::clock::{Clock, DefaultClock};
-use governor::{DefaultDirectRateLimiter, DefaultKeyedRateLimiter, Quota, RateLimiter};
 use hydrascale_budget::Source;
+use hydrascale_runtime::rate::{KeyedRateLimiter, Rate, RateLimiter};
 use hydrascale_types::NodeId;
+use tokio::time::Instant;
 
 use super::{
     IDENTITY_REQUESTS_BURST, IDENTITY_REQUESTS_PER_SECOND, LOGIN_SOURCES_MAX, LOGINS_BURST,
@@ -20,72 +20,52 @@ use crate::metrics::{ControlMetrics, Limit};
 /// Rate limiter for the logins of all clients of this replica, or for the requests of one session
 /// about SSH logins.
 #[derive(Debug)]
-pub(crate) struct LoginLimiter {
-    limiter: DefaultDirectRateLimiter,
-}
+pub(crate) struct LoginLimiter(RateLimiter);
 
 impl LoginLimiter {
     pub(crate) fn new() -> Self {
-        const RATE: NonZeroU32 = NonZeroU32::new(LOGINS_PER_SECOND).expect("the rate is not zero");
-        const BURST: NonZeroU32 = NonZeroU32::new(LOGINS_BURST).expect("the burst is not zero");
-        Self::with(RATE, BURST)
+        Self(RateLimiter::new(Rate::per_second(LOGINS_PER_SECOND).with_burst(LOGINS_BURST)))
     }
 
     /// Creates the limiter for the requests of one session about SSH logins.
     pub(crate) fn of_session() -> Self {
-        const RATE: NonZeroU32 =
-            NonZeroU32::new(SSH_REQUESTS_PER_SECOND).expect("the rate is not zero");
-        const BURST: NonZeroU32 =
-            NonZeroU32::new(SSH_REQUESTS_BURST).expect("the burst is not zero");
-        Self::with(RATE, BURST)
+        let rate = Rate::per_second(SSH_REQUESTS_PER_SECOND).with_burst(SSH_REQUESTS_BURST);
+        Self(RateLimiter::new(rate))
     }
 
     /// Creates the limiter for entries in the list of clients that are too old.
     pub(crate) fn of_refused_clients() -> Self {
-        const BURST: NonZeroU32 =
-            NonZeroU32::new(REFUSED_CLIENTS_BURST).expect("the burst is not zero");
-        let quota = Quota::with_period(REFUSED_CLIENT_INTERVAL).expect("the interval is not zero");
-        Self { limiter: RateLimiter::direct(quota.allow_burst(BURST)) }
-    }
-
-    fn with(rate: NonZeroU32, burst: NonZeroU32) -> Self {
-        Self { limiter: RateLimiter::direct(Quota::per_second(rate).allow_burst(burst)) }
+        let rate = Rate::every(REFUSED_CLIENT_INTERVAL).with_burst(REFUSED_CLIENTS_BURST);
+        Self(RateLimiter::new(rate))
     }
 
     /// Takes one login; returns the seconds until one is available as the error.
     pub(crate) fn check(&self) -> Result<(), u32> {
-        self.limiter.check().map_err(|not_until| {
-            let wait = not_until.wait_time_from(DefaultClock::default().now());
-            u32::try_from(wait.as_secs().saturating_add(1)).unwrap_or(u32::MAX)
-        })
+        self.0.check(Instant::now()).map_err(retry_seconds)
     }
+}
+
+/// Rounds a waiting time up for the header `Retry-After`.
+pub(crate) fn retry_seconds(wait: Duration) -> u32 {
+    u32::try_from(wait.as_nanos().div_ceil(1_000_000_000)).unwrap_or(u32::MAX)
 }
 
 /// Rate limiter for one kind of requests of each node. A node can open many sessions.
 #[derive(Debug)]
-pub(crate) struct NodeLimiter(DefaultKeyedRateLimiter<NodeId>);
+pub(crate) struct NodeLimiter(KeyedRateLimiter<NodeId>);
 
 impl NodeLimiter {
     /// Creates the limiter for the requests of nodes about their identity.
     pub(crate) fn of_identity() -> Self {
-        const RATE: NonZeroU32 =
-            NonZeroU32::new(IDENTITY_REQUESTS_PER_SECOND).expect("the rate is not zero");
-        const BURST: NonZeroU32 =
-            NonZeroU32::new(IDENTITY_REQUESTS_BURST).expect("the burst is not zero");
-        Self::with(RATE, BURST)
+        let rate =
+            Rate::per_second(IDENTITY_REQUESTS_PER_SECOND).with_burst(IDENTITY_REQUESTS_BURST);
+        Self(KeyedRateLimiter::new(rate))
     }
 
     /// Creates the limiter for changes of the descriptions that nodes report.
     pub(crate) fn of_changes() -> Self {
-        const RATE: NonZeroU32 =
-            NonZeroU32::new(NODE_CHANGES_PER_SECOND).expect("the rate is not zero");
-        const BURST: NonZeroU32 =
-            NonZeroU32::new(NODE_CHANGES_BURST).expect("the burst is not zero");
-        Self::with(RATE, BURST)
-    }
-
-    fn with(rate: NonZeroU32, burst: NonZeroU32) -> Self {
-        Self(RateLimiter::keyed(Quota::per_second(rate).allow_burst(burst)))
+        let rate = Rate::per_second(NODE_CHANGES_PER_SECOND).with_burst(NODE_CHANGES_BURST);
+        Self(KeyedRateLimiter::new(rate))
     }
 
     /// Takes one request; returns the seconds until one is available as the error.
@@ -95,14 +75,8 @@ impl NodeLimiter {
 
     /// Like [`Self::check`], for a request that adds this many bytes to the log.
     pub(crate) fn check_sized(&self, node: NodeId, bytes: usize) -> Result<(), u32> {
-        if self.0.len() >= LOGIN_SOURCES_MAX {
-            self.0.retain_recent();
-        }
-        let extra = u32::try_from(bytes / NODE_CHANGE_BYTES).unwrap_or(u32::MAX);
-        let cost = NonZeroU32::MIN.saturating_add(extra);
-        matches!(self.0.check_key_n(&node, cost), Ok(Ok(())))
-            .then_some(())
-            .ok_or_else(|| cost.get())
+        let cost = u32::try_from(1 + bytes / NODE_CHANGE_BYTES).unwrap_or(u32::MAX);
+        self.0.check_many(node, cost, Instant::now()).map_err(|_| cost)
     }
 }
 
@@ -110,50 +84,45 @@ impl NodeLimiter {
 /// limit of the replica.
 #[derive(Debug)]
 pub(crate) struct SourceLimiter {
-    limiter: DefaultKeyedRateLimiter<Source>,
+    limiter: KeyedRateLimiter<Source>,
     metrics: ControlMetrics,
 }
 
 impl SourceLimiter {
     /// Creates the limiter for sources that are not preferred.
     pub(crate) fn of_unknown_sources(metrics: ControlMetrics) -> Self {
-        const BURST: NonZeroU32 =
-            NonZeroU32::new(UNKNOWN_SOURCE_LOGINS_BURST).expect("the burst is not zero");
-        let quota =
-            Quota::with_period(UNKNOWN_SOURCE_LOGIN_INTERVAL).expect("the interval is not zero");
-        Self { limiter: RateLimiter::keyed(quota.allow_burst(BURST)), metrics }
+        let rate =
+            Rate::every(UNKNOWN_SOURCE_LOGIN_INTERVAL).with_burst(UNKNOWN_SOURCE_LOGINS_BURST);
+        Self { limiter: KeyedRateLimiter::new(rate), metrics }
     }
 
     /// Creates the limiter for preferred sources.
     pub(crate) fn new(metrics: ControlMetrics) -> Self {
-        const RATE: NonZeroU32 =
-            NonZeroU32::new(SOURCE_LOGINS_PER_SECOND).expect("the rate is not zero");
-        const BURST: NonZeroU32 =
-            NonZeroU32::new(SOURCE_LOGINS_BURST).expect("the burst is not zero");
-        Self { limiter: RateLimiter::keyed(Quota::per_second(RATE).allow_burst(BURST)), metrics }
+        let rate = Rate::per_second(SOURCE_LOGINS_PER_SECOND).with_burst(SOURCE_LOGINS_BURST);
+        Self { limiter: KeyedRateLimiter::new(rate), metrics }
     }
 
     /// Takes one login if the source is known; returns the seconds until one is available as the
     /// error.
     pub(crate) fn check(&self, source: Option<Source>) -> Result<(), u32> {
-        let Some(source) = source.filter(|_| self.has_capacity()) else {
+        let now = Instant::now();
+        let Some(source) = source.filter(|_| self.has_capacity(now)) else {
             return Ok(());
         };
-        self.limiter.check_key(&source.site()).map_err(|not_until| {
+        self.limiter.check(source.site(), now).map_err(|wait| {
             self.metrics.limit_hit(Limit::SourceLogins);
-            let wait = not_until.wait_time_from(DefaultClock::default().now());
-            u32::try_from(wait.as_secs().saturating_add(1)).unwrap_or(u32::MAX)
+            retry_seconds(wait)
         })
     }
 
     /// Returns true if another source can be tracked. Otherwise only the limit of the replica
     /// applies.
-    fn has_capacity(&self) -> bool {
-        if self.limiter.len() < LOGIN_SOURCES_MAX {
+    fn has_capacity(&self, now: Instant) -> bool {
+        if self.limiter.key_count() < LOGIN_SOURCES_MAX {
             return true;
         }
-        self.limiter.retain_recent();
-        let has_capacity = self.limiter.len() < LOGIN_SOURCES_MAX;
+        self.limiter.prune(now);
+        let has_capacity = self.limiter.key_count() < LOGIN_SOURCES_MAX;
         if !has_capacity {
             self.metrics.limit_hit(Limit::LoginSources);
         }
@@ -219,6 +188,6 @@ mod tests {
         for number in 0..u32::try_from(LOGIN_SOURCES_MAX).unwrap() * 2 {
             assert_eq!(limiter.check(source(number)), Ok(()));
         }
-        assert!(limiter.limiter.len() <= LOGIN_SOURCES_MAX);
+        assert!(limiter.limiter.key_count() <= LOGIN_SOURCES_MAX);
     }
 }

@@ -1,36 +1,30 @@
 //! Limits on the work that requests of Tailnet Lock cause.
 
-use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use axum::http::StatusCode;
-use governor::clock::{Clock, DefaultClock};
-use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use hydrascale_net::blocking::spawn_blocking;
+use hydrascale_runtime::rate::{KeyedRateLimiter, Rate};
 use hydrascale_types::NodeId;
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
+use crate::limits::rate_limits::retry_seconds;
 use crate::limits::{LOCK_COMPUTATIONS_MAX, LOCK_REQUESTS_PER_MINUTE, LOCK_SECRETS_PER_MINUTE};
 use crate::metrics::{ControlMetrics, Limit};
 use crate::reply::Reply;
 
-/// Number of tracked nodes above which the nodes without recent requests are forgotten.
-const TRACKED_NODES: usize = 16_384;
-
 /// Rate limiters per node, and the slots for cryptography.
 pub(crate) struct LockLimiter {
-    requests: DefaultKeyedRateLimiter<NodeId>,
-    secrets: DefaultKeyedRateLimiter<NodeId>,
+    requests: KeyedRateLimiter<NodeId>,
+    secrets: KeyedRateLimiter<NodeId>,
     computations: Arc<Semaphore>,
     metrics: ControlMetrics,
 }
 
 impl LockLimiter {
     pub(crate) fn new(metrics: ControlMetrics) -> Self {
-        let per_minute = |rate| {
-            let rate = NonZeroU32::new(rate).expect("the rate is not zero");
-            RateLimiter::keyed(Quota::per_minute(rate))
-        };
+        let per_minute = |count| KeyedRateLimiter::new(Rate::per_minute(count));
         Self {
             requests: per_minute(LOCK_REQUESTS_PER_MINUTE),
             secrets: per_minute(LOCK_SECRETS_PER_MINUTE),
@@ -68,17 +62,13 @@ impl LockLimiter {
 
     fn take(
         &self,
-        limiter: &DefaultKeyedRateLimiter<NodeId>,
+        limiter: &KeyedRateLimiter<NodeId>,
         node: NodeId,
         limit: Limit,
     ) -> Result<(), Reply> {
-        if limiter.len() > TRACKED_NODES {
-            limiter.retain_recent();
-        }
-        limiter.check_key(&node).map_err(|not_until| {
+        limiter.check(node, Instant::now()).map_err(|wait| {
             self.metrics.limit_hit(limit);
-            let wait = not_until.wait_time_from(DefaultClock::default().now());
-            let wait_s = u32::try_from(wait.as_secs() + 1).unwrap_or(u32::MAX);
+            let wait_s = retry_seconds(wait);
             Reply::too_many("too many lock requests from this node; try again later", wait_s)
         })
     }

@@ -61,7 +61,7 @@ async fn unknown_clients_with_an_old_protocol_cause_few_writes_and_hide_no_known
     for seed in [1, 1, 1].into_iter().chain(2..16) {
         refuse(seed, "", "a\nb").await;
     }
-    // The limiter follows the real clock, which may allow one more entry.
+    // The time that has passed may allow one more entry.
     assert!(server.changes() - changes <= u64::from(REFUSED_CLIENTS_BURST) + 1);
     refuse(99, &key, "printer").await;
     let warnings = warnings(&server).await;

@@ -12,6 +12,7 @@ use hydrascale_proto::state::v1::{ApproveNode, DecideCliLogin, DeleteNode};
 use hydrascale_state::{Node, SIGN_IN_LIFE, State};
 use hydrascale_types::{NodeId, Timestamp, UserId};
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use super::admin_task::{AdminTask, CLI_WARNING, redirect_to_console};
 use super::failure::{Failure, Reason, shorten};
@@ -106,7 +107,8 @@ impl Visit {
         user: UserId,
         form: &AdminForm,
     ) -> Result<Page, Failure> {
-        let taken = self.sso.callbacks_by_link.check_key(&format!("codes of user {user}"));
+        let key = format!("codes of user {user}");
+        let taken = self.sso.callbacks_by_link.check(key, Instant::now());
         taken.map_err(|_| Reason::Busy.because("too many codes were entered"))?;
         let code = form.code.replace(['-', ' '], "").to_ascii_uppercase();
         let login = state

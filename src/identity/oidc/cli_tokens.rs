@@ -18,6 +18,7 @@ use hydrascale_types::UserId;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
+use tokio::time::Instant;
 
 use super::failure::Failure;
 use super::limits::{CLI_KEY_LIFETIME, CLI_POLL_INTERVAL, SOURCE_DEVICE_CODES_MAX};
@@ -76,7 +77,7 @@ pub(super) async fn device_code(
     if !sso.is_on() {
         return Err(OauthError::Off);
     }
-    if has_max_codes(&visit) || sso.device_codes.check().is_err() {
+    if has_max_codes(&visit) || sso.device_codes.check(Instant::now()).is_err() {
         sso.metrics.limit_hit(Limit::DeviceCodes);
         return Err(OauthError::Busy);
     }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use governor::{DefaultDirectRateLimiter, DefaultKeyedRateLimiter, Quota, RateLimiter};
 use hydrascale_cluster::secrets::encryption::{decrypt, encrypt};
 use hydrascale_cluster::{Cluster, NoiseKeySource};
 use hydrascale_config::{OidcConfig, ProviderConfig};
@@ -12,6 +11,7 @@ use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Command, RefusalCode, SyncUser, outcome};
 use hydrascale_raft::FEATURE_LEVELS;
+use hydrascale_runtime::rate::{KeyedRateLimiter, Rate, RateLimiter};
 use hydrascale_state::{ApplyContext, State, User};
 use hydrascale_types::{MachinePrivateKey, Timestamp};
 use serde::Serialize;
@@ -31,8 +31,8 @@ pub struct Sso {
     providers: Reloadable<Vec<Arc<Provider>>>,
     pub(super) server_url: String,
     pub(super) metrics: OidcMetrics,
-    pub(super) callbacks_by_link: DefaultKeyedRateLimiter<String>,
-    pub(super) device_codes: DefaultDirectRateLimiter,
+    pub(super) callbacks_by_link: KeyedRateLimiter<String>,
+    pub(super) device_codes: RateLimiter,
     /// True once the replica stops. Each token refresh holds the lock for reading.
     pub(super) stopped: RwLock<bool>,
     pub(super) tokens: Arc<SharedTokens>,
@@ -62,8 +62,8 @@ impl Sso {
             providers: Reloadable::default(),
             server_url,
             metrics: OidcMetrics::default(),
-            callbacks_by_link: RateLimiter::keyed(Quota::per_minute(LINK_CALLBACKS_PER_MINUTE)),
-            device_codes: RateLimiter::direct(Quota::per_minute(DEVICE_CODES_PER_MINUTE)),
+            callbacks_by_link: KeyedRateLimiter::new(Rate::per_minute(LINK_CALLBACKS_PER_MINUTE)),
+            device_codes: RateLimiter::new(Rate::per_minute(DEVICE_CODES_PER_MINUTE)),
             stopped: RwLock::default(),
             tokens,
             connect_timeout: CONNECT_TIMEOUT,

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use governor::{Quota, RateLimiter};
 use hydrascale_config::ProviderConfig;
+use hydrascale_runtime::rate::{Rate, RateLimiter};
 use reqwest::Url;
 use serde_json::Value;
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::failure::{Failure, Reason};
 use super::http::Http;
@@ -121,12 +121,12 @@ impl Discovery {
 
     /// Reads at an interval and on request; never returns.
     pub(super) async fn run(&self, config: &ProviderConfig, metrics: &OidcMetrics) {
-        let rate = RateLimiter::direct(Quota::per_second(DISCOVERIES_PER_SECOND));
+        let rate = RateLimiter::new(Rate::per_second(DISCOVERIES_PER_SECOND));
         let mut http = Http::new(&config.issuer).await;
         loop {
-            if rate.check().is_err() {
+            while let Err(wait) = rate.check(Instant::now()) {
                 metrics.limit_hit(Limit::Discoveries);
-                rate.until_ready().await;
+                sleep(wait).await;
             }
             if http.is_err() {
                 http = Http::new(&config.issuer).await;

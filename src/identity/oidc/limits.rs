@@ -1,7 +1,6 @@
 //! Limits of single sign-on. Counters: `hydrascale_oidc_limit_hits_total{limit}` and
 //! `hydrascale_oidc_failures_total{reason}`.
 
-use std::num::NonZeroU32;
 use std::time::Duration;
 
 /// Timeout of a request to a provider while a user waits.
@@ -26,9 +25,9 @@ pub(super) const EXCHANGES_MAX: usize = 128;
 /// Maximum number of callbacks that wait for one provider: two for each possible pending login.
 pub(super) const CALLBACKS_MAX: usize = 2048;
 /// Callbacks per minute for one link: each costs a request to the provider.
-pub(super) const LINK_CALLBACKS_PER_MINUTE: NonZeroU32 = NonZeroU32::new(20).expect("not zero");
+pub(super) const LINK_CALLBACKS_PER_MINUTE: u32 = 20;
 /// Reads of a provider's keys per second, however many tokens have an unknown key.
-pub(super) const DISCOVERIES_PER_SECOND: NonZeroU32 = NonZeroU32::new(2).expect("not zero");
+pub(super) const DISCOVERIES_PER_SECOND: u32 = 2;
 /// Maximum number of token refreshes at one provider at once: 10,000 users take 6 minutes if it
 /// answers in 300 ms.
 pub(super) const REFRESHES_MAX: usize = 16;
@@ -42,7 +41,7 @@ pub(super) const CLI_KEY_LIFETIME: Duration = Duration::from_secs(12 * 3600);
 /// Time between two requests of a command line that waits; each reads only local state.
 pub(super) const CLI_POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Device codes that a replica issues per minute: each is a write that any host can cause.
-pub(super) const DEVICE_CODES_PER_MINUTE: NonZeroU32 = NonZeroU32::new(30).expect("not zero");
+pub(super) const DEVICE_CODES_PER_MINUTE: u32 = 30;
 /// Maximum number of pending device codes of one public source, so that it leaves some to others.
 pub(super) const SOURCE_DEVICE_CODES_MAX: usize = 10;
 /// Number of devices on the approval page, which stays below 50 KB with the longest names.

@@ -109,7 +109,6 @@ impl Sso {
     async fn run_alarms(&self) {
         loop {
             next_tick(TICK).await;
-            self.callbacks_by_link.retain_recent();
             self.update_alarms().await;
         }
     }

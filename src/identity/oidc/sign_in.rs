@@ -14,6 +14,7 @@ use hydrascale_state::{SIGN_IN_LIFE, User};
 use hydrascale_types::TailnetId;
 use serde::Deserialize;
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::attempt::{Attempt, Verified, row_id};
 use super::claims::Claims;
@@ -199,7 +200,7 @@ impl Visit {
             return Err(Reason::Declined.because(format!("the callback reports {error:.64}")));
         };
         let key = format!("errors of provider {}", provider.config.name);
-        let is_confirmed = self.sso.callbacks_by_link.check_key(&key).is_ok()
+        let is_confirmed = self.sso.callbacks_by_link.check(key, Instant::now()).is_ok()
             && provider.confirms_error(self.authorization(attempt, false)?, &error).await;
         if !is_confirmed {
             return Err(Reason::Declined.because(format!("the callback reports {advice}")));
@@ -294,7 +295,7 @@ async fn redeem_within_limits(
         }
         Purpose::Node(_) | Purpose::Check(_) => Some(attempt.purpose.link()),
     };
-    let taken = key.map_or(Ok(()), |key| sso.callbacks_by_link.check_key(&key));
+    let taken = key.map_or(Ok(()), |key| sso.callbacks_by_link.check(key, Instant::now()));
     taken.map_err(|_| busy(Limit::LinkCallbacks))?;
     let _waiting = provider.callbacks.try_acquire().map_err(|_| busy(Limit::Callbacks))?;
     let _running = provider.exchanges.acquire().await;

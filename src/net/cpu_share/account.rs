@@ -1,29 +1,38 @@
-//! Processor time that one kind of a tailnet's work has used.
+//! Time for which one kind of a tailnet's work has occupied a processor or the links.
 
 use std::time::Duration;
 
+use hydrascale_runtime::rate::TokenBucket;
 use parking_lot::Mutex;
 #[cfg(unix)]
 use rustix::time::{ClockId, clock_gettime};
 use tokio::time::Instant;
 
-/// A share is this fraction of one processor.
-const SHARES_PER_PROCESSOR: u32 = 10;
-/// Time whose share can be used at once after a pause.
+/// A share is this fraction of the time of one resource.
+const SHARES: u32 = 10;
+/// Time whose share of a processor can be used at once after a pause.
 const BURST: Duration = Duration::from_secs(1);
-/// Maximum time after its last work for which an account is overdrawn.
+/// Maximum time after its last work for which the account of a processor is overdrawn.
 const DEBT_MAX: Duration = Duration::from_secs(3);
 /// Time constant of the average load.
 const LOAD_PERIOD: Duration = Duration::from_secs(10);
 
-/// Account that earns a tenth of the time of one processor.
-#[derive(Default)]
-pub struct Account(Mutex<Balance>);
+/// Account that earns a tenth of the time of one resource. The default is for a processor.
+pub struct Account {
+    burst: Duration,
+    debt_max: Duration,
+    balance: Mutex<Balance>,
+}
+
+impl Default for Account {
+    fn default() -> Self {
+        Self::new(BURST, DEBT_MAX)
+    }
+}
 
 #[derive(Default)]
 struct Balance {
-    /// Time up to which the share is used.
-    used_until: Option<Instant>,
+    share: TokenBucket,
     /// Time of the last charge, and the average load then.
     load: Option<(Instant, f64)>,
     /// Start times of the work in progress, which is not charged yet.
@@ -41,37 +50,44 @@ impl Balance {
 }
 
 impl Account {
+    /// Part of the resource's time that an account earns.
+    pub const SHARE: f64 = 1.0 / SHARES as f64;
+
+    /// Creates an account that can use its share of `burst` at once, and that is overdrawn for at
+    /// most `debt_max` after its last work.
+    pub fn new(burst: Duration, debt_max: Duration) -> Self {
+        Self { burst, debt_max, balance: Mutex::default() }
+    }
+
     /// Runs `work`, and charges its processor time. Waiting for a processor costs nothing.
     pub fn measure<T>(&self, work: impl FnOnce() -> T) -> T {
         let start = Instant::now();
-        self.0.lock().running.push(start);
+        self.balance.lock().running.push(start);
         let _measurement = Measurement { account: self, start, used_before: thread_time() };
         work()
     }
 
-    /// Charges processor time.
+    /// Charges time for which the resource was occupied.
     pub fn charge(&self, used: Duration) {
         let now = Instant::now();
-        let mut balance = self.0.lock();
-        let from = balance.used_until.map_or(now, |until| until.max(now));
-        balance.used_until = Some((from + used * SHARES_PER_PROCESSOR).min(now + BURST + DEBT_MAX));
+        let mut balance = self.balance.lock();
+        balance.share.charge_capped(used * SHARES, self.burst + self.debt_max, now);
         balance.load = Some((now, balance.load_at(now) + used.div_duration_f64(LOAD_PERIOD)));
     }
 
     /// Returns the time without work after which the account is within its share again.
     pub fn debt(&self) -> Duration {
-        let used_until = self.0.lock().used_until;
-        used_until.map_or(Duration::ZERO, |until| until - (Instant::now() + BURST))
+        self.balance.lock().share.debt(self.burst, Instant::now())
     }
 
     /// Returns the number of processors that the work has recently used.
     pub fn load(&self) -> f64 {
-        let balance = self.0.lock();
+        let balance = self.balance.lock();
         balance.load_at(Instant::now()).max(balance.long_running() as f64)
     }
 
     pub(super) fn is_overdrawn(&self) -> bool {
-        !self.debt().is_zero() || self.0.lock().long_running() > 0
+        !self.debt().is_zero() || self.balance.lock().long_running() > 0
     }
 }
 
@@ -85,7 +101,7 @@ struct Measurement<'a> {
 impl Drop for Measurement<'_> {
     fn drop(&mut self) {
         self.account.charge(thread_time().saturating_sub(self.used_before));
-        let running = &mut self.account.0.lock().running;
+        let running = &mut self.account.balance.lock().running;
         if let Some(index) = running.iter().position(|start| *start == self.start) {
             running.swap_remove(index);
         }

@@ -12,7 +12,6 @@ mod routes;
 mod slab;
 #[cfg(test)]
 mod tests;
-mod token_bucket;
 mod writer;
 
 use std::sync::Arc;

@@ -4,26 +4,28 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use hydrascale_runtime::rate::TokenBucket;
 use hydrascale_types::TailnetId;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// Time whose bytes can be sent at once after a pause.
 const BURST: Duration = Duration::from_secs(1);
+/// Highest cost of one packet, so that a tiny quota does not block the tailnet for hours.
+const COST_MAX: Duration = Duration::from_secs(60);
 
 /// Identity and quota that all connections of one tailnet share.
 #[derive(Debug)]
 pub struct TailnetShare {
     pub(super) id: TailnetId,
     bytes_per_second: AtomicU64,
-    /// Time up to which the quota is used.
-    used_until: Mutex<Instant>,
+    bucket: Mutex<TokenBucket>,
 }
 
 impl TailnetShare {
     /// Creates the share of a tailnet, without a quota.
     pub fn new(id: TailnetId) -> Self {
-        Self { id, bytes_per_second: u64::MAX.into(), used_until: Mutex::new(Instant::now()) }
+        Self { id, bytes_per_second: u64::MAX.into(), bucket: Mutex::default() }
     }
 
     /// Sets the quota `relayed_bytes_per_second`.
@@ -34,12 +36,8 @@ impl TailnetShare {
     /// Counts a packet. Returns false if it exceeds the quota.
     pub(super) fn try_take(&self, bytes: usize, now: Instant) -> bool {
         let nanos = bytes as u64 * 1_000_000_000 / self.bytes_per_second.load(Ordering::Relaxed);
-        let mut used_until = self.used_until.lock();
-        let is_allowed = *used_until < now + BURST;
-        if is_allowed {
-            *used_until = now.max(*used_until) + Duration::from_nanos(nanos).min(BURST * 60);
-        }
-        is_allowed
+        let cost = Duration::from_nanos(nanos).min(COST_MAX);
+        self.bucket.lock().try_overdraw(cost, BURST, now)
     }
 }
 

@@ -96,7 +96,7 @@ async fn a_guessed_device_code_is_audited() {
 #[tokio::test]
 async fn strangers_get_few_device_codes_and_do_not_block_the_browser_flow() {
     let mut portal = Portal::new(ADMIN).await;
-    let requests = 3 * DEVICE_CODES_PER_MINUTE.get() as usize;
+    let requests = 3 * DEVICE_CODES_PER_MINUTE as usize;
     for _ in 0..requests {
         device_code(&mut portal).await;
     }

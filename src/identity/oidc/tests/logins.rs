@@ -6,6 +6,7 @@ use hydrascale_state::testing::op;
 use hydrascale_state::{SIGN_IN_LIFE, USER_GROUPS_MAX, UserRole};
 use hydrascale_types::NodeId;
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::portal::Portal;
 use super::provider::{NOW, new_key};
@@ -169,8 +170,8 @@ async fn invented_codes_use_up_only_the_limit_of_their_link() {
     let callback = portal.start(&link).await;
     portal.provider.lock().token_error = Some((400, "invalid_grant"));
     portal.get(&callback).await.expect(403, "not be verified");
-    for _ in 0..LINK_CALLBACKS_PER_MINUTE.get() {
-        let _ = portal.sso.callbacks_by_link.check_key(&link);
+    for _ in 0..LINK_CALLBACKS_PER_MINUTE {
+        let _ = portal.sso.callbacks_by_link.check(link.clone(), Instant::now());
     }
     portal.get(&callback).await.expect(429, "too many");
     portal.provider.lock().token_error = None;

@@ -8,13 +8,13 @@ use std::sync::atomic::Ordering;
 use std::task::Poll;
 
 use bytes::BytesMut;
+use hydrascale_runtime::rate::TokenBucket;
 use hydrascale_types::NodeKey;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::Instant;
 
 use super::routes::Routes;
 use super::slab::Slab;
-use super::token_bucket::TokenBucket;
 use crate::derp::client::Client;
 use crate::derp::clients::Clients;
 use crate::derp::close_reason::CloseReason;
@@ -57,7 +57,7 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
             client,
             clients,
             routes: Routes::default(),
-            not_here: TokenBucket::new(NOT_HERE_BURST, NOT_HERE_INTERVAL, client.since),
+            not_here: TokenBucket::default(),
             frames: 0,
         }
     }
@@ -184,7 +184,8 @@ impl<'a, R: AsyncRead + Unpin> Reader<'a, R> {
         if kind != PacketKind::Disco {
             return;
         }
-        if !self.not_here.try_take(Instant::now()) {
+        let capacity = NOT_HERE_INTERVAL * NOT_HERE_BURST;
+        if self.not_here.try_take(NOT_HERE_INTERVAL, capacity, Instant::now()).is_err() {
             self.metrics().peer_gone_rate_limited.inc();
             return;
         }
