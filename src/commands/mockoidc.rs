@@ -2,9 +2,9 @@
 
 use anyhow::Context as _;
 use hydrascale_cli::Context;
-use hydrascale_config::parse_go_duration;
 use hydrascale_identity::oidc::MockProvider;
 use hydrascale_net::clock::{self, Clock};
+use hydrascale_types::parse_go_duration;
 use tokio::net::TcpListener;
 
 pub(super) async fn run(context: &mut Context<'_, '_>) -> anyhow::Result<()> {

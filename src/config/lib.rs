@@ -9,7 +9,6 @@
 mod additional;
 mod address;
 mod compat;
-mod duration;
 mod editor;
 mod error;
 mod file;
@@ -43,7 +42,6 @@ pub use self::address::parse_ascii_domain;
 pub use self::address::{
     AuthorityError, DomainError, HostPort, HostPortError, ServerUrl, UrlError,
 };
-pub use self::duration::{DurationError, parse_go_duration, parse_prometheus_duration};
 pub use self::error::{ConfigError, ConfigErrors, Notice, Origin};
 pub use self::file::{Environment, find_config_file};
 pub use self::migrate::{Migration, MigrationError, migrate};

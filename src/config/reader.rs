@@ -10,9 +10,10 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use hydrascale_types::parse_go_duration;
+
 pub(super) use self::unknown_keys::edit_distance;
 use super::compat::newer_name;
-use super::duration::parse_go_duration;
 use super::error::{ConfigError, ConfigErrors, Notice, Origin};
 use super::file::{Environment, Source};
 use super::inputs::is_input;

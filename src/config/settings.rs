@@ -2,8 +2,8 @@
 
 use hydrascale_state::settings::{Kind, Setting};
 use hydrascale_types::Release;
+use hydrascale_types::parse_prometheus_duration;
 
-use super::duration::parse_prometheus_duration;
 use super::reader::{edit_distance, parse_bool};
 
 /// Number of characters of a wrong input that are compared and repeated.

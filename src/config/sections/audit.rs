@@ -3,8 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use hydrascale_types::parse_prometheus_duration;
+
 use crate::address::HostPort;
-use crate::duration::parse_prometheus_duration;
 use crate::reader::Reader;
 
 const AGE: Duration = Duration::from_secs(365 * 24 * 3600);

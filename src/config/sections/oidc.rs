@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use hydrascale_proto::state::v1::{ScimProvider, ScimRole};
 use hydrascale_state::{User, UserRole, provider_group};
+use hydrascale_types::parse_go_duration;
 use hydrascale_types::{Finding, FindingCode};
 
 use super::client::ApiSecret;
 use super::scim::ScimConfig;
 use crate::address::ServerUrl;
 use crate::compat::is_set;
-use crate::duration::parse_go_duration;
 use crate::file::Environment;
 use crate::reader::Reader;
 use crate::tree::Value;

@@ -5,11 +5,11 @@ use std::time::Duration;
 use hydrascale_state::Settings;
 use hydrascale_state::settings::{Kind, Setting};
 use hydrascale_types::format_duration;
+use hydrascale_types::parse_prometheus_duration;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use super::oidc::{OidcConfig, ProviderConfig};
 use crate::compat::is_set;
-use crate::duration::parse_prometheus_duration;
 use crate::reader::Reader;
 use crate::settings::parse;
 

@@ -10,7 +10,6 @@ mod derp_regions;
 mod derp_source;
 mod names;
 mod parse;
-mod period;
 mod posture;
 mod rules;
 mod selectors;

@@ -1,6 +1,12 @@
 //! Text form of durations.
 
+mod go;
+mod parse;
+
 use std::time::Duration;
+
+pub use self::go::{GoDuration, GoDurationError};
+pub use self::parse::{DurationError, parse_go_duration, parse_prometheus_duration};
 
 /// Formats a duration as users write it, such as `1h30m`. Audit records store this text.
 pub fn format_duration(duration: Duration) -> String {

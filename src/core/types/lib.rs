@@ -14,7 +14,10 @@ pub mod yaml;
 
 pub use hydrascale_machine::{ReplicaId, ReplicaNames, Timestamp, TimestampParseError};
 
-pub use self::duration::format_duration;
+pub use self::duration::{
+    DurationError, GoDuration, GoDurationError, format_duration, parse_go_duration,
+    parse_prometheus_duration,
+};
 pub use self::finding::{Finding, FindingCode, Severity, describe_replicas};
 pub use self::go_bool::parse_go_bool;
 pub use self::ids::{NodeId, RegionId, TailnetId, UserId};

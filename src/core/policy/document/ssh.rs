@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use hydrascale_syntax::hujson::Value;
+use hydrascale_types::GoDuration;
 
 use super::decode::{Decoder, Fields};
-use super::period::{go_duration, parse_period};
 use super::selectors::{SelectorContext, foreign_domain};
 use super::{SshRule, Text};
 use crate::selector::{Autogroup, LocatedSelector, Selector};
@@ -98,15 +98,13 @@ impl Decoder<'_> {
             "always" => return Some(Duration::ZERO),
             _ => {}
         }
-        let message = match parse_period(&text) {
+        let message = match text.parse::<GoDuration>() {
             Err(error) => error.to_string(),
             Ok(period) if period.is_negative => {
-                let shown = go_duration(&period);
-                format!("checkPeriod {shown} must be a positive duration")
+                format!("checkPeriod {period} must be a positive duration")
             }
             Ok(period) if period.length > CHECK_PERIOD_MAX => {
-                let shown = go_duration(&period);
-                format!("checkPeriod {shown} is above the max (168h)")
+                format!("checkPeriod {period} is above the max (168h)")
             }
             Ok(period) => return Some(period.length),
         };

@@ -1,6 +1,8 @@
-//! Parsers for durations in the formats of Go (`1h30m`) and Prometheus (`180d`).
+//! Durations in settings and arguments, in the formats of Go (`1h30m`) and Prometheus (`180d`).
 
 use std::time::Duration;
+
+use super::go::{GoDuration, GoDurationError, split_number, split_unit};
 
 /// Error of a duration parser.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -22,18 +24,6 @@ pub enum DurationError {
 const GO_EXAMPLE: &str = "30s, 10m or 1h30m";
 const PROMETHEUS_EXAMPLE: &str = "1h30m, 90d or 1y";
 
-/// Units of Go durations, in nanoseconds.
-const GO_UNITS: [(&str, u64); 8] = [
-    ("ns", 1),
-    ("us", 1_000),
-    ("µs", 1_000),
-    ("μs", 1_000),
-    ("ms", 1_000_000),
-    ("s", 1_000_000_000),
-    ("m", 60_000_000_000),
-    ("h", 3_600_000_000_000),
-];
-
 /// Units of Prometheus durations in milliseconds, in the order in which they must appear.
 const PROMETHEUS_UNITS: [(&str, u64); 7] = [
     ("y", 365 * 86_400_000),
@@ -46,7 +36,7 @@ const PROMETHEUS_UNITS: [(&str, u64); 7] = [
 ];
 
 /// Parses a Go duration: numbers with units `ns us ms s m h`; a bare whole number means
-/// nanoseconds.
+/// nanoseconds, and a bare sign zero.
 ///
 /// # Errors
 /// The text is not a valid duration, or the duration is negative.
@@ -58,24 +48,20 @@ pub fn parse_go_duration(text: &str) -> Result<Duration, DurationError> {
             _ => Err(DurationError::Negative),
         };
     }
-    let mut rest = text.strip_prefix('+').unwrap_or(text);
-    if let Ok(nanos) = rest.parse::<u64>() {
+    if text == "+" {
+        return Ok(Duration::ZERO);
+    }
+    if let Ok(nanos) = text.strip_prefix('+').unwrap_or(text).parse::<u64>() {
         return Ok(Duration::from_nanos(nanos));
     }
-    let mut total = Duration::ZERO;
-    while !rest.is_empty() {
-        let (number, after) = split_number(rest).ok_or(DurationError::Syntax(GO_EXAMPLE))?;
-        let (unit, after) = split_unit(after);
-        let nanos = GO_UNITS
-            .iter()
-            .find(|(name, _)| *name == unit)
-            .map(|(_, nanos)| *nanos)
-            .ok_or(DurationError::Unit(GO_EXAMPLE))?;
-        let part = scaled(number, nanos)?;
-        total = total.checked_add(part).ok_or(DurationError::TooLong)?;
-        rest = after;
+    match text.parse::<GoDuration>() {
+        Ok(duration) => Ok(duration.length),
+        Err(GoDurationError::Syntax(_)) => Err(DurationError::Syntax(GO_EXAMPLE)),
+        Err(GoDurationError::MissingUnit(_) | GoDurationError::UnknownUnit { .. }) => {
+            Err(DurationError::Unit(GO_EXAMPLE))
+        }
+        Err(GoDurationError::TooLong(_)) => Err(DurationError::TooLong),
     }
-    if text.is_empty() { Err(DurationError::Syntax(GO_EXAMPLE)) } else { Ok(total) }
 }
 
 /// Parses a Prometheus duration: whole numbers with units `y w d h m s ms`, largest first; `0`
@@ -116,33 +102,6 @@ pub fn parse_prometheus_duration(text: &str) -> Result<Duration, DurationError> 
         return Err(DurationError::Syntax(PROMETHEUS_EXAMPLE));
     }
     Ok(Duration::from_millis(total_ms))
-}
-
-fn split_number(text: &str) -> Option<(&str, &str)> {
-    let end = text.find(|c: char| !(c.is_ascii_digit() || c == '.')).unwrap_or(text.len());
-    text.split_at_checked(end).filter(|(number, _)| !number.is_empty())
-}
-
-fn split_unit(text: &str) -> (&str, &str) {
-    let end = text.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(text.len());
-    text.split_at_checked(end).unwrap_or((text, ""))
-}
-
-/// Returns `number` (decimal, possibly with a fraction) times `unit_nanos`.
-fn scaled(number: &str, unit_nanos: u64) -> Result<Duration, DurationError> {
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    if whole.is_empty() && fraction.is_empty() || fraction.contains('.') {
-        return Err(DurationError::Syntax(GO_EXAMPLE));
-    }
-    let whole: u64 =
-        if whole.is_empty() { 0 } else { whole.parse().map_err(|_| DurationError::TooLong)? };
-    let mut nanos = u128::from(whole) * u128::from(unit_nanos);
-    let mut place = u128::from(unit_nanos);
-    for digit in fraction.chars().filter_map(|c| c.to_digit(10)) {
-        place /= 10;
-        nanos += u128::from(digit) * place;
-    }
-    u64::try_from(nanos).map(Duration::from_nanos).map_err(|_| DurationError::TooLong)
 }
 
 #[cfg(test)]
