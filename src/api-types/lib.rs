@@ -18,7 +18,6 @@ pub mod dns;
 pub mod dry_run;
 mod endpoint;
 pub mod health;
-pub mod hujson_format;
 mod id;
 pub mod inventory;
 mod json;

@@ -13,17 +13,18 @@ use axum::http::HeaderValue;
 use axum::http::header::{ETAG, IF_MATCH};
 use axum::response::{IntoResponse, Response};
 use data_encoding::HEXLOWER;
+use hydrascale_api_types::NoBody;
 use hydrascale_api_types::policy::{
     self as endpoints, CheckResponse, HistoryResponse, PolicyDiagnostic, PolicyRequest,
     PolicyResponse, PolicyVersionJson, RollbackRequest,
 };
-use hydrascale_api_types::{NoBody, hujson_format};
 use hydrascale_cluster::{ProposeError, attach_references, retired_tag_warnings};
 use hydrascale_config::PolicyMode;
 use hydrascale_machine::LEVEL_0_2;
 use hydrascale_policy::{CheckedPolicy, unmatched_rules};
 use hydrascale_proto::state::v1::{RefusalCode, SetPolicy};
 use hydrascale_state::{POLICY_BYTES_MAX, Part, PolicyVersion, State};
+use hydrascale_syntax::hujson;
 use hydrascale_types::Finding;
 use sha2::{Digest, Sha256};
 
@@ -73,7 +74,7 @@ fn etag(text: &str) -> String {
 /// Returns the ETag of API v2: gitops-pusher expects the hash of the formatted text. Call it on a
 /// blocking thread.
 pub(crate) fn formatted_etag(text: &str) -> String {
-    etag(hujson_format::format(text).as_deref().unwrap_or(text))
+    etag(hujson::format(text).as_deref().unwrap_or(text))
 }
 
 pub(crate) fn current_text(state: &State) -> &str {

@@ -1,6 +1,7 @@
 //! Parser for HuJSON: one pass, with a lookahead of one character.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::str::Chars;
 
 use super::value::{DEPTH_MAX, Kind, Member, TEXT_BYTES_MAX, Value};
@@ -11,13 +12,22 @@ pub(super) struct Reader<'a> {
     rest: Chars<'a>,
     at: Position,
     depth: usize,
+    text_bytes: usize,
+    /// Offsets of the gaps so far, if the caller wants them.
+    gaps: Option<Vec<Range<usize>>>,
 }
 
 type Read<T> = Result<T, PolicyError>;
 
 impl<'a> Reader<'a> {
     pub(super) fn new(text: &'a str) -> Read<Self> {
-        let reader = Self { rest: text.chars(), at: Position { line: 1, column: 1 }, depth: 0 };
+        let reader = Self {
+            rest: text.chars(),
+            at: Position { line: 1, column: 1 },
+            depth: 0,
+            text_bytes: text.len(),
+            gaps: None,
+        };
         if text.len() > TEXT_BYTES_MAX {
             let length = text.len();
             return reader.fail(format!(
@@ -39,6 +49,14 @@ impl<'a> Reader<'a> {
             None => Ok(Some(value)),
             Some(_) => self.fail("unexpected text after the policy"),
         }
+    }
+
+    /// Parses the text, and returns the offsets of the white space and the comments before each
+    /// token and after the last one. A gap may be empty.
+    pub(super) fn gaps(mut self) -> Read<Vec<Range<usize>>> {
+        self.gaps = Some(Vec::new());
+        self.document()?;
+        Ok(self.gaps.unwrap_or_default())
     }
 
     fn fail<T>(&self, message: impl Into<String>) -> Read<T> {
@@ -80,8 +98,9 @@ impl<'a> Reader<'a> {
         found
     }
 
-    /// Skips white space and comments.
+    /// Skips white space and comments. It must be called exactly once between two tokens.
     fn skip(&mut self) -> Read<()> {
+        let before = self.rest.as_str();
         loop {
             match self.peek() {
                 Some(' ' | '\t' | '\r' | '\n') => {
@@ -92,9 +111,13 @@ impl<'a> Reader<'a> {
                 Some(c) if !c.is_ascii() => {
                     return self.fail(format!("unexpected character {}", code_point(c)));
                 }
-                _ => return Ok(()),
+                _ => break,
             }
         }
+        if let Some(gaps) = &mut self.gaps {
+            gaps.push(self.text_bytes - before.len()..self.text_bytes - self.rest.as_str().len());
+        }
+        Ok(())
     }
 
     fn comment(&mut self) -> Read<()> {

@@ -151,6 +151,19 @@ proptest! {
     }
 
     #[test]
+    fn the_tokens_are_the_whole_text_and_its_format_has_the_same_value(
+        value in any_value(),
+        picks in prop::collection::vec(0..FILLERS.len(), 1..32),
+    ) {
+        let mut picks = picks.iter().cycle();
+        let text = loose(&value, &mut || picks.next().map_or("", |pick| FILLERS[*pick]));
+        let pieces = tokens(&text).unwrap().into_iter().flat_map(|token| [token.gap, token.text]);
+        prop_assert_eq!(&String::from_iter(pieces), &text);
+        let formatted = format(&text).unwrap();
+        prop_assert_eq!(without_positions(parse(&formatted).unwrap().unwrap()), value);
+    }
+
+    #[test]
     fn plain_json_is_parsed_unchanged(value in any_json()) {
         prop_assert_eq!(json(&value.to_string()), value);
     }

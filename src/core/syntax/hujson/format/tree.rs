@@ -1,14 +1,15 @@
 //! HuJSON with its white space and comments, and the decision which containers get a line for each
-//! item. The parser of the policy keeps neither white space nor comments.
+//! item.
 
 use std::borrow::Cow;
+use std::iter::Peekable;
+use std::vec;
 
 use super::gap::{self, has_comment};
+use crate::hujson::{Token, tokens};
 
 /// Width in bytes above which a container gets a line for each item.
 const WIDTH_MAX: usize = 80;
-/// Maximum nesting, which bounds the recursion. The parser of the policy allows less.
-const DEPTH_MAX: usize = 100;
 
 pub(super) struct Tree<'a> {
     pub(super) before: &'a str,
@@ -135,107 +136,61 @@ impl<'a> Container<'a> {
 }
 
 impl<'a> Tree<'a> {
+    /// Returns `None` if the text is not HuJSON, or has no value.
     pub(super) fn parse(text: &'a str) -> Option<Self> {
-        let mut parser = Parser { rest: text, is_plain_json: true };
-        let before = parser.gap();
-        let root = parser.value(0)?;
-        let after = parser.gap();
-        parser.rest.is_empty().then_some(Self {
-            before,
-            root,
-            after,
-            is_plain_json: parser.is_plain_json,
-        })
+        let tokens = tokens(text).ok()?;
+        let is_plain_json = !tokens.iter().any(|token| has_comment(token.gap))
+            && !tokens.windows(2).any(|pair| pair[0].text == "," && is_closing(pair[1]));
+        let mut tokens = tokens.into_iter().peekable();
+        let first = tokens.next()?;
+        let root = value(first.text, &mut tokens)?;
+        Some(Self { before: first.gap, root, after: tokens.next()?.gap, is_plain_json })
     }
 }
 
-struct Parser<'a> {
-    rest: &'a str,
-    is_plain_json: bool,
+/// Remaining tokens of a valid text. Its limit on nesting bounds the recursion.
+type Tokens<'a> = Peekable<vec::IntoIter<Token<'a>>>;
+
+fn is_closing(token: Token<'_>) -> bool {
+    matches!(token.text, "}" | "]")
 }
 
-impl<'a> Parser<'a> {
-    const fn advance(&mut self, bytes: usize) -> &'a str {
-        let (taken, rest) = self.rest.split_at(bytes);
-        self.rest = rest;
-        taken
-    }
-
-    fn take(&mut self, token: &str) -> bool {
-        let rest = self.rest.strip_prefix(token);
-        self.rest = rest.unwrap_or(self.rest);
-        rest.is_some()
-    }
-
-    fn gap(&mut self) -> &'a str {
-        let gap = self.advance(gap::pieces(self.rest).map(str::len).sum());
-        self.is_plain_json &= !has_comment(gap);
-        gap
-    }
-
-    fn value(&mut self, depth: usize) -> Option<Value<'a>> {
-        let mut kinds = [("{", "}"), ("[", "]")].into_iter();
-        match kinds.find(|(open, _)| self.take(open)) {
-            Some(_) if depth == DEPTH_MAX => None,
-            Some(brackets) => Some(Value::Container(self.container(brackets, depth)?.into())),
-            None => self.scalar().map(Value::Scalar),
+/// Builds the value that starts with the token `first`.
+fn value<'a>(first: &'a str, tokens: &mut Tokens<'a>) -> Option<Value<'a>> {
+    let brackets = match first {
+        "{" => ("{", "}"),
+        "[" => ("[", "]"),
+        _ => return scalar(first).map(Value::Scalar),
+    };
+    let mut items = Vec::new();
+    let end = loop {
+        let mut token = tokens.next()?;
+        let lead = token.gap;
+        if is_closing(token) {
+            break if items.is_empty() { commented(lead) } else { lead };
         }
-    }
-
-    /// Reads the rest of a container after its opening bracket.
-    fn container(
-        &mut self,
-        brackets: (&'static str, &'static str),
-        depth: usize,
-    ) -> Option<Container<'a>> {
-        let mut items = Vec::new();
-        let end = loop {
-            let lead = self.gap();
-            if self.take(brackets.1) {
-                self.is_plain_json &= items.is_empty();
-                break if items.is_empty() { commented(lead) } else { lead };
-            }
-            let name = match brackets.0 {
-                "{" => Some(self.name()?.into()),
-                _ => None,
-            };
-            let value = self.value(depth + 1)?;
-            let after = self.gap();
-            let has_comma = self.take(",");
-            items.push(Item {
-                lead,
-                name,
-                value,
-                trail: if has_comma { commented(after) } else { "" },
-            });
-            if !has_comma {
-                break self.take(brackets.1).then_some(after)?;
-            }
-        };
-        Some(Container::new(brackets, items, end))
-    }
-
-    fn name(&mut self) -> Option<Name<'a>> {
-        let text = self.scalar()?;
-        let before_colon = commented(self.gap());
-        self.take(":").then(|| Name { text, before_colon, after_colon: self.gap() })
-    }
-
-    /// Reads a number, a keyword or a string. A string keeps only the escapes that JSON requires.
-    fn scalar(&mut self) -> Option<Cow<'a, str>> {
-        if !self.rest.starts_with('"') {
-            let is_part = |c: char| c.is_ascii_alphanumeric() || "+-.".contains(c);
-            let length = self.rest.len() - self.rest.trim_start_matches(is_part).len();
-            return (length > 0).then(|| self.advance(length).into());
+        let mut name = None;
+        if first == "{" {
+            let text = scalar(token.text)?;
+            let before_colon = commented(tokens.next()?.gap);
+            token = tokens.next()?;
+            name = Some(Box::new(Name { text, before_colon, after_colon: token.gap }));
         }
-        let mut strings = serde_json::Deserializer::from_str(self.rest).into_iter::<String>();
-        let decoded = strings.next()?.ok()?;
-        let written = self.advance(strings.byte_offset());
-        if !written.contains('\\') {
-            return Some(written.into());
-        }
-        serde_json::to_string(&decoded).ok().map(Cow::from)
+        let value = value(token.text, tokens)?;
+        let comma = tokens.next_if(|next| next.text == ",");
+        let trail = comma.map_or("", |comma| commented(comma.gap));
+        items.push(Item { lead, name, value, trail });
+    };
+    Some(Value::Container(Container::new(brackets, items, end).into()))
+}
+
+/// Returns a number, a keyword or a string. A string keeps only the escapes that JSON requires.
+fn scalar(written: &str) -> Option<Cow<'_, str>> {
+    if !written.contains('\\') {
+        return Some(written.into());
     }
+    let decoded: String = serde_json::from_str(written).ok()?;
+    serde_json::to_string(&decoded).ok().map(Cow::from)
 }
 
 /// Returns a gap if it has a comment, and else an empty one.

@@ -6,7 +6,7 @@ const SPACE: [char; 4] = [' ', '\t', '\r', '\n'];
 
 /// Returns the runs of white space and the comments with which a text starts. A line comment does
 /// not include its line break, and a comment that is not closed takes the rest.
-pub(super) fn pieces(mut text: &str) -> impl Iterator<Item = &str> {
+fn pieces(mut text: &str) -> impl Iterator<Item = &str> {
     from_fn(move || {
         let length = if text.starts_with("//") {
             text.find('\n').unwrap_or(text.len())

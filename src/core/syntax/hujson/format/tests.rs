@@ -66,6 +66,7 @@ fn yaml_and_incomplete_texts_have_no_format() {
 fn nesting_and_padding_are_bounded() {
     assert_eq!(format(&"[".repeat(100_000)), None);
     let long = "n".repeat(10_000);
-    let short = "\"a\": 1,".repeat(10_000);
+    let short = String::from_iter((0..10_000).map(|number| format!("\"a{number}\": 1,")));
+    assert!(format(&format!("{{{short}}}")).is_some());
     assert_eq!(format(&format!("{{\"{long}\": 1, {short}}}")), None);
 }
