@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use bytes::Bytes;
 use data_encoding::BASE64URL_NOPAD;
-use hydrascale_proto::raft::v1::JoinTokenBody;
+use hydrascale_peer_proto::raft::v1::JoinTokenBody;
 use prost::Message;
 use sha2::{Digest, Sha256};
 

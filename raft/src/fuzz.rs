@@ -1,6 +1,6 @@
 //! Fuzz target of the messages between replicas.
 
-use hydrascale_proto::raft::v1 as pb;
+use hydrascale_peer_proto::raft::v1 as pb;
 use prost::Message;
 
 use crate::log::codec::Vote;

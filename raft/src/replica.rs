@@ -22,7 +22,7 @@ use bytes::Bytes;
 use futures::Stream;
 use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_machine::Timestamp;
-use hydrascale_proto::raft::v1::proposal::Body;
+use hydrascale_peer_proto::raft::v1::proposal::Body;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::stream;
 use hydrascale_machine::{ApplyContext, Effects, MachineError, Row, RowWrite, StateMachine};
-use hydrascale_proto::raft::v1::{Proposal, proposal};
+use hydrascale_peer_proto::raft::v1::{Proposal, proposal};
 use openraft::EntryPayload;
 use openraft::raft::AppendEntriesRequest;
 use openraft::storage::{IOFlushed, RaftLogStorage, RaftStateMachine};

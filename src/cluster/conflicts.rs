@@ -27,7 +27,7 @@ use std::sync::{Arc, OnceLock};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use hydrascale_config::ServerUrl;
-use hydrascale_proto::introduction::v1::{Introduction, Question, Signed, Standing};
+use hydrascale_peer_proto::introduction::v1::{Introduction, Question, Signed, Standing};
 use hydrascale_raft::{Introducer, Lineage};
 use hydrascale_types::{Finding, Timestamp};
 use parking_lot::Mutex;

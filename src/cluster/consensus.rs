@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use hydrascale_proto::raft::v1::PreflightReply;
+use hydrascale_peer_proto::raft::v1::PreflightReply;
 use hydrascale_raft::{
     Acknowledgements, BackupError, JoinTokenStatus, KeyId, Lineage, Outage, PreflightError, Repair,
     SealingKeys, Status,

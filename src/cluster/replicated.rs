@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
 use hydrascale_config::telemetry::{record_failure, traceparent};
-use hydrascale_proto::raft::v1::PreflightReply;
+use hydrascale_peer_proto::raft::v1::PreflightReply;
 use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_raft::{
     Acknowledgements, AdminError, JoinTokenStatus, KeyId, Lineage, Outage, PreflightError,

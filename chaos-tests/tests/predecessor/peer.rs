@@ -11,7 +11,7 @@ use http::{HeaderValue, Request, Response};
 use hydrascale_kit::cluster::{Cluster, Replica};
 use hydrascale_kit::network::address::PEER_PORT;
 use hydrascale_kit::wait;
-use hydrascale_proto::raft::v1 as pb;
+use hydrascale_peer_proto::raft::v1 as pb;
 use prost::Message;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use hydrascale_generator::{Coverage, Generator, empty_ops};
 use hydrascale_kit::Context;
 use hydrascale_kit::cluster::Cluster;
-use hydrascale_proto::raft::v1::{Proposal, proposal};
+use hydrascale_peer_proto::raft::v1::{Proposal, proposal};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self as pb, outcome};
 use hydrascale_state::{ApplyContext, decode_outcome, required_level};

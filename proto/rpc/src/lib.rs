@@ -1,5 +1,5 @@
 //! Generated clients and servers of the services between replicas (`hydrascale/raft/v1/join.proto`,
-//! `peer.proto`). Packages without network code depend on `hydrascale-proto` alone.
+//! `peer.proto`). Packages without network code depend on `hydrascale-peer-proto` alone.
 #![allow(
     missing_docs,
     unreachable_pub,

@@ -1,6 +1,6 @@
 //! The restores and recoveries that led to the cluster of a backup.
 
-use hydrascale_proto::raft::v1::OriginRow;
+use hydrascale_peer_proto::raft::v1::OriginRow;
 use prost::Message;
 
 use super::BackupError;

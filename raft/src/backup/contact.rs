@@ -8,7 +8,7 @@
 use std::io;
 use std::time::Duration;
 
-use hydrascale_proto::raft::v1::IdentifyRequest;
+use hydrascale_peer_proto::raft::v1::IdentifyRequest;
 use tokio::net::TcpStream;
 use tokio::time::sleep;
 

@@ -6,8 +6,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_proto::raft::v1 as pb;
-use hydrascale_proto::raft::v1::ClusterRow;
+use hydrascale_peer_proto::raft::v1 as pb;
+use hydrascale_peer_proto::raft::v1::ClusterRow;
 use prost::Message;
 use time::OffsetDateTime;
 use uuid::Uuid;

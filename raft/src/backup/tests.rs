@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::StreamExt;
-use hydrascale_proto::raft::v1::{ClusterRow, LevelRow};
+use hydrascale_peer_proto::raft::v1::{ClusterRow, LevelRow};
 use proptest::prelude::*;
 use prost::Message;
 use tempfile::TempDir;

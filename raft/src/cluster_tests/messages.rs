@@ -96,7 +96,7 @@ fn endless() -> impl Stream<Item = Bytes> + Send + 'static {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_preflight_check_runs_on_the_requested_replica() {
-    use hydrascale_proto::raft::v1::PreflightReply;
+    use hydrascale_peer_proto::raft::v1::PreflightReply;
 
     let cluster = TestCluster::three().await;
     let mut running = cluster.running();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hydrascale_proto::raft::v1 as pb;
+use hydrascale_peer_proto::raft::v1 as pb;
 
 use super::harness::{TestCluster, TestReplica};
 use crate::SetupStep::{Fetch, Preview};

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hydrascale_proto::raft::v1::{Admin, LevelRow, RaiseLevel, admin};
+use hydrascale_peer_proto::raft::v1::{Admin, LevelRow, RaiseLevel, admin};
 use prost::Message;
 use tokio::time::timeout;
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hydrascale_proto::raft::v1::{Admin, RemoveReplica, SetVoting, admin};
+use hydrascale_peer_proto::raft::v1::{Admin, RemoveReplica, SetVoting, admin};
 use openraft::{EntryPayload, Membership};
 use tokio::time::timeout;
 

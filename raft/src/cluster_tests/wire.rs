@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes};
-use hydrascale_proto::raft::v1 as pb;
+use hydrascale_peer_proto::raft::v1 as pb;
 use hydrascale_rpc::join_client::JoinClient;
 use hydrascale_rpc::peer_client::PeerClient;
 use proptest::prelude::*;

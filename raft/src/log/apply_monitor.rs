@@ -10,8 +10,8 @@ use std::time::Duration;
 use std::{io, thread};
 
 use bytes::Bytes;
-use hydrascale_proto::raft::v1::Proposal;
-use hydrascale_proto::raft::v1::proposal::Body;
+use hydrascale_peer_proto::raft::v1::Proposal;
+use hydrascale_peer_proto::raft::v1::proposal::Body;
 use openraft::EntryPayload;
 use parking_lot::Mutex;
 

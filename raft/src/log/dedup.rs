@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use hydrascale_proto::raft::v1::DedupClient;
+use hydrascale_peer_proto::raft::v1::DedupClient;
 use prost::Message;
 
 use crate::log::engine::{KeyValue, Table, WriteBatch};

@@ -1,7 +1,7 @@
 //! Loads the in-memory state from its rows, at start and after a snapshot install.
 
 use hydrascale_machine::{MachineError, Row, StateMachine};
-use hydrascale_proto::raft::v1 as pb;
+use hydrascale_peer_proto::raft::v1 as pb;
 use prost::Message;
 
 use super::dedup::{Dedup, DedupError};

@@ -19,7 +19,7 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt};
 use hydrascale_machine::{ApplyContext, LevelError, Levels, MachineError};
-use hydrascale_proto::raft::v1::{Admin, Proposal, admin, proposal};
+use hydrascale_peer_proto::raft::v1::{Admin, Proposal, admin, proposal};
 use hydrascale_runtime::chain;
 use openraft::EntryPayload;
 use openraft::alias::SnapshotOf;

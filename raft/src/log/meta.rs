@@ -1,7 +1,7 @@
 //! Keys of [`Table::Meta`] and of the position row. A key must never get another meaning.
 
 use bytes::Bytes;
-use hydrascale_proto::raft::v1 as pb;
+use hydrascale_peer_proto::raft::v1 as pb;
 use prost::Message;
 
 use crate::log::codec::{self, CodecError, LogId, Vote};

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use hydrascale_proto::raft::v1::Proposal;
+use hydrascale_peer_proto::raft::v1::Proposal;
 use parking_lot::Mutex;
 use tracing::Span;
 

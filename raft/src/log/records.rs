@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use hydrascale_machine::Reason;
-use hydrascale_proto::raft::v1::{
+use hydrascale_peer_proto::raft::v1::{
     Admin, AdminDone, AdminOutcome, AdminRefusal, ClusterRow, CreateJoinToken, InitCluster,
     JoinTokenRow, JoinTokenUse, LevelRow, NonVotingRow, OriginRow, RemovedReplicaRow, RenewalRow,
     RepairRow, RepairSettings, ReplacementRow, RevokeJoinToken, UseJoinToken, admin, admin_outcome,

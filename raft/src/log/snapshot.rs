@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use hydrascale_machine::LevelError;
-use hydrascale_proto::raft::v1 as pb;
+use hydrascale_peer_proto::raft::v1 as pb;
 use openraft::alias::SnapshotOf;
 
 pub(crate) use self::builder::{

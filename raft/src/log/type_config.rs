@@ -3,7 +3,7 @@
 use std::fmt;
 
 use bytes::Bytes;
-use hydrascale_proto::raft::v1::Proposal;
+use hydrascale_peer_proto::raft::v1::Proposal;
 
 openraft::declare_raft_types!(
     /// Ids are plain numbers inside this crate; the public API uses [`crate::ReplicaId`].

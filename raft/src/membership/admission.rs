@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hydrascale_proto::raft::v1::manage_request::Op;
-use hydrascale_proto::raft::v1::{AddLearner, ManageRequest};
+use hydrascale_peer_proto::raft::v1::manage_request::Op;
+use hydrascale_peer_proto::raft::v1::{AddLearner, ManageRequest};
 use tokio::time::sleep;
 
 use crate::membership::members::ManageResult;

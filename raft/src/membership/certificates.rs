@@ -7,8 +7,8 @@
 
 use std::sync::Arc;
 
-use hydrascale_proto::raft::v1 as pb;
-use hydrascale_proto::raft::v1::{Admin, ClusterRow, admin};
+use hydrascale_peer_proto::raft::v1 as pb;
+use hydrascale_peer_proto::raft::v1::{Admin, ClusterRow, admin};
 use rustls_pki_types::CertificateDer;
 use time::OffsetDateTime;
 use zeroize::Zeroizing;

@@ -67,7 +67,7 @@ pub(super) fn due_changes(records: &ClusterRecords, seen: &ClusterView) -> Vec<M
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::raft::v1::{Admin, RemoveReplica, ReplaceReplica, SetVoting, admin};
+    use hydrascale_peer_proto::raft::v1::{Admin, RemoveReplica, ReplaceReplica, SetVoting, admin};
 
     use super::*;
 

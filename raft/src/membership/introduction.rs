@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use hydrascale_proto::raft::v1::{Fork, IntroductionMessage};
+use hydrascale_peer_proto::raft::v1::{Fork, IntroductionMessage};
 
 use super::join::join_client;
 use crate::replication::network::JOIN_BYTES_MAX;

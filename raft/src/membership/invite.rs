@@ -13,7 +13,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hydrascale_machine::Timestamp;
-use hydrascale_proto::raft::v1::{Admin, CreateJoinToken, JoinTokenRow, RevokeJoinToken, admin};
+use hydrascale_peer_proto::raft::v1::{
+    Admin, CreateJoinToken, JoinTokenRow, RevokeJoinToken, admin,
+};
 use rand::RngCore;
 use rustls_pki_types::CertificateDer;
 use tokio::time::timeout;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_proto::raft::v1 as pb;
+use hydrascale_peer_proto::raft::v1 as pb;
 use hydrascale_rpc::join_client::JoinClient;
 use hydrascale_runtime::chain;
 use rustls::ClientConfig;

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use hydrascale_proto::raft::v1::{Admin, RaiseLevel, admin};
+use hydrascale_peer_proto::raft::v1::{Admin, RaiseLevel, admin};
 
 use crate::Levels;
 use crate::membership::members::ManageResult;

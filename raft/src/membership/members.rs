@@ -6,8 +6,8 @@ use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use hydrascale_proto::raft::v1::manage_request::Op;
-use hydrascale_proto::raft::v1::{
+use hydrascale_peer_proto::raft::v1::manage_request::Op;
+use hydrascale_peer_proto::raft::v1::{
     AddLearner, IdentifyReply, IdentifyRequest, ManageRequest, manage_reply,
 };
 use openraft::ChangeMembers;

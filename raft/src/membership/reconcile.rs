@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hydrascale_proto::raft::v1::{Admin, InitCluster, admin};
+use hydrascale_peer_proto::raft::v1::{Admin, InitCluster, admin};
 use openraft::RaftMetrics;
 use openraft::async_runtime::Instant as _;
 use tokio::time::timeout;

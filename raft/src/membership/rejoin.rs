@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
-use hydrascale_proto::raft::v1 as pb;
-use hydrascale_proto::raft::v1::join_reply::Result as Answer;
+use hydrascale_peer_proto::raft::v1 as pb;
+use hydrascale_peer_proto::raft::v1::join_reply::Result as Answer;
 use hydrascale_runtime::chain;
 use prost::Message;
 use rustls::ServerConfig;

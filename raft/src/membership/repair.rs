@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use hydrascale_machine::Timestamp;
-pub use hydrascale_proto::raft::v1::RepairKind;
-use hydrascale_proto::raft::v1::manage_request::Op;
-use hydrascale_proto::raft::v1::{
+pub use hydrascale_peer_proto::raft::v1::RepairKind;
+use hydrascale_peer_proto::raft::v1::manage_request::Op;
+use hydrascale_peer_proto::raft::v1::{
     Admin, BeginTakeover, EndRepair, RemoveMember, RepairRow, RepairSettings, admin,
 };
 

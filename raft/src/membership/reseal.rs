@@ -1,6 +1,6 @@
 //! Reads, seals and reseals the private key of the certificate authority.
 
-use hydrascale_proto::raft::v1::{Admin, ClusterRow, ResealAuthority, admin};
+use hydrascale_peer_proto::raft::v1::{Admin, ClusterRow, ResealAuthority, admin};
 use rustls_pki_types::CertificateDer;
 use sha2::{Digest, Sha256};
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use data_encoding::HEXLOWER;
 use hydrascale_admin::SECRET_BYTES;
-use hydrascale_proto::raft::v1::{self as pb, setup_reply};
+use hydrascale_peer_proto::raft::v1::{self as pb, setup_reply};
 use tokio::time::timeout;
 use tonic::Code;
 

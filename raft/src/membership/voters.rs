@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use futures::future::join_all;
-use hydrascale_proto::raft::v1::{
+use hydrascale_peer_proto::raft::v1::{
     Admin, ChangeVote, IdentifyRequest, RemoveReplica, ReplaceMember, ReplaceReplica, SetVoting,
     admin,
 };

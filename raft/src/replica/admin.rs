@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use hydrascale_proto::raft::v1::manage_request::Op;
-use hydrascale_proto::raft::v1::{
+use hydrascale_peer_proto::raft::v1::manage_request::Op;
+use hydrascale_peer_proto::raft::v1::{
     ChangeVote, MoveLeadership, RaiseToHighest, RemoveMember, ReplaceMember,
 };
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use hydrascale_proto::raft::v1::PreflightReply;
+use hydrascale_peer_proto::raft::v1::PreflightReply;
 
 use super::Replica;
 use crate::log::engine::rocks::RocksEngine;

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
-use hydrascale_proto::raft::v1::ApplicationMessage;
+use hydrascale_peer_proto::raft::v1::ApplicationMessage;
 
 use crate::ReplicaId;
 use crate::replication::network::{CallError, ConnectionClass, ConnectionPool};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hydrascale_proto::raft::v1::{PreflightReply, PreflightRequest};
+use hydrascale_peer_proto::raft::v1::{PreflightReply, PreflightRequest};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 use tonic::{Code, Status};

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hydrascale_proto::raft::v1::{Proposal, proposal};
+use hydrascale_peer_proto::raft::v1::{Proposal, proposal};
 use openraft::EntryPayload;
 use prost::Message;
 

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use hydrascale_proto::raft::v1::{Admin, InitCluster, admin};
+use hydrascale_peer_proto::raft::v1::{Admin, InitCluster, admin};
 use serde_json::json;
 use time::OffsetDateTime;
 

@@ -18,7 +18,7 @@ mod tests;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use hydrascale_proto::raft::v1::InitCluster;
+use hydrascale_peer_proto::raft::v1::InitCluster;
 use rustls_pki_types::CertificateDer;
 use serde::{Deserialize, Serialize};
 

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use hydrascale_api_types::cluster::{ClusterConflicts, ConflictingCluster, UnsharedChange};
-use hydrascale_proto::introduction::v1::{Choice, Concession, Ground, Introduction, Standing};
+use hydrascale_peer_proto::introduction::v1::{Choice, Concession, Ground, Introduction, Standing};
 use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_state::is_user_change;
 use hydrascale_types::Timestamp;

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use hydrascale_proto::introduction::v1::{Choice, Concession, Ground, Introduction, Standing};
+use hydrascale_peer_proto::introduction::v1::{Choice, Concession, Ground, Introduction, Standing};
 use prost::Message;
 use tokio::time::Instant;
 

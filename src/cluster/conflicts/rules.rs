@@ -6,8 +6,8 @@ mod tests;
 
 use std::cmp::Reverse;
 
-use hydrascale_proto::introduction::v1::{Choice, Concession, Ground, Introduction};
-use hydrascale_proto::raft::v1::Fork;
+use hydrascale_peer_proto::introduction::v1::{Choice, Concession, Ground, Introduction};
+use hydrascale_peer_proto::raft::v1::Fork;
 
 /// Time in milliseconds after gaining a quorum in which a cluster counts as starting. It covers
 /// hosts of two clusters that boot together.

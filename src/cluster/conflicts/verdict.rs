@@ -1,7 +1,7 @@
 //! What operators are told about conflicting clusters. No text advises deleting data: either
 //! cluster may have the only copy of a change.
 
-use hydrascale_proto::introduction::v1::{Concession, Ground, Introduction};
+use hydrascale_peer_proto::introduction::v1::{Concession, Ground, Introduction};
 use hydrascale_types::{Finding, FindingCode, Timestamp};
 
 use super::knowledge::{Knowledge, Sighting};

@@ -2,7 +2,7 @@
 
 use futures::future::join_all;
 use hydrascale_api_types::cluster::{ClusterReport, UpgradeStatus};
-use hydrascale_proto::raft::v1::PreflightReply;
+use hydrascale_peer_proto::raft::v1::PreflightReply;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{LockRestart, RefusalCode};
 use hydrascale_raft::{MemberStatus, PreflightError, Repair, broken_link};

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::{Stream, stream};
 use hydrascale_api_types::cluster::ClusterHistory;
-use hydrascale_proto::history::v1::Envelope;
+use hydrascale_peer_proto::history::v1::Envelope;
 use hydrascale_raft::Status;
 use hydrascale_types::{ReplicaId, Timestamp};
 use parking_lot::Mutex;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use hydrascale_config::ProbeConfig;
 use hydrascale_maps::c2n::{ANSWER_BYTES_MAX, AnswerError, C2n, ECHO, Prober};
-use hydrascale_proto::relay::v1::MeshBatch;
+use hydrascale_peer_proto::relay::v1::MeshBatch;
 use hydrascale_state::testing::op;
 use hydrascale_types::{NodeId, ReplicaId};
 use prost::Message;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
-use hydrascale_proto::c2n::v1::Envelope;
-use hydrascale_proto::c2n::v1::envelope::Kind;
+use hydrascale_peer_proto::c2n::v1::Envelope;
+use hydrascale_peer_proto::c2n::v1::envelope::Kind;
 use hydrascale_types::ReplicaId;
 use parking_lot::Mutex;
 use prost::Message;

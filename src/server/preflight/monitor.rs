@@ -6,7 +6,7 @@ use std::time::Duration;
 use hydrascale_cluster::{Alarm, Cluster};
 use hydrascale_config::{Config, SealingKeySource};
 use hydrascale_net::reloadable::Reloadable;
-use hydrascale_proto::raft::v1::PreflightReply;
+use hydrascale_peer_proto::raft::v1::PreflightReply;
 use hydrascale_raft::PreflightQueue;
 use hydrascale_runtime::timers::next_tick;
 use hydrascale_types::FindingCode;

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use hydrascale_proto::raft::v1::proposal::Body;
+use hydrascale_peer_proto::raft::v1::proposal::Body;
 use openraft::EntryPayload;
 
 use super::{RecoverError, copy_state, open_machine, read_identity};

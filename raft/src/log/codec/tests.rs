@@ -1,8 +1,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use hydrascale_proto::raft::v1 as pb;
-use hydrascale_proto::raft::v1::{Admin, Proposal, RevokeJoinToken, admin, proposal};
+use hydrascale_peer_proto::raft::v1 as pb;
+use hydrascale_peer_proto::raft::v1::{Admin, Proposal, RevokeJoinToken, admin, proposal};
 use openraft::EntryPayload;
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use futures::stream::{self, StreamExt};
-use hydrascale_proto::raft::v1::{
+use hydrascale_peer_proto::raft::v1::{
     Admin, InitCluster, Proposal, RaiseLevel, admin, proposal as body,
 };
 use openraft::EntryPayload;

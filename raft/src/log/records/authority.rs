@@ -8,7 +8,7 @@
 
 use bytes::Bytes;
 use hydrascale_machine::Reason;
-use hydrascale_proto::raft::v1::{
+use hydrascale_peer_proto::raft::v1::{
     AdvanceAuthority, ClusterRow, RenewCertificates, RenewalRow, ResealAuthority, RotateAuthority,
 };
 use sha2::{Digest, Sha256};

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use hydrascale_machine::FEATURE_LEVELS;
-use hydrascale_proto::raft::v1::{Admin, LevelRow, RaiseLevel, admin};
+use hydrascale_peer_proto::raft::v1::{Admin, LevelRow, RaiseLevel, admin};
 use prost::Message;
 
 use super::{Applied, CLUSTER_KEY, ClusterRecords, LEVEL_KEY, RecordsError, lossy, put};

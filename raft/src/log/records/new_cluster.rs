@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_proto::raft::v1::{ClusterRow, Fork, OriginRow, RemovedReplicaRow};
+use hydrascale_peer_proto::raft::v1::{ClusterRow, Fork, OriginRow, RemovedReplicaRow};
 
 use super::{
     CLUSTER_KEY, ClusterRecords, NON_VOTING_PREFIX, ORIGIN_KEY, REMOVED_PREFIX, RENEWAL_PREFIX,

@@ -1,7 +1,7 @@
 //! Repairs: changes of the membership that the cluster begins by itself, one at a time.
 
 use hydrascale_machine::Reason;
-use hydrascale_proto::raft::v1::{
+use hydrascale_peer_proto::raft::v1::{
     BeginRejoin, BeginTakeover, RemoveReplica, RepairKind, RepairRow, RepairSettings,
 };
 

@@ -1,7 +1,7 @@
 //! Intended roles of members: non-voting replicas, replacements and removed replicas.
 
 use hydrascale_machine::Reason;
-use hydrascale_proto::raft::v1::{
+use hydrascale_peer_proto::raft::v1::{
     NonVotingRow, RemoveReplica, RemovedReplicaRow, ReplaceReplica, ReplacementRow, SetVoting,
 };
 

@@ -4,7 +4,7 @@ mod authority;
 mod ids;
 mod repairs;
 
-use hydrascale_proto::raft::v1::{RaiseLevel, RemoveReplica, ReplaceReplica, SetVoting};
+use hydrascale_peer_proto::raft::v1::{RaiseLevel, RemoveReplica, ReplaceReplica, SetVoting};
 
 use super::*;
 

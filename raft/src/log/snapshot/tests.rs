@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hydrascale_proto::raft::v1::LevelRow;
+use hydrascale_peer_proto::raft::v1::LevelRow;
 use openraft::storage::{RaftSnapshotBuilder, RaftStateMachine};
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use hydrascale_proto::raft::v1 as pb;
+use hydrascale_peer_proto::raft::v1 as pb;
 use prost::Message;
 
 use super::format::{

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use hydrascale_proto::raft::v1 as pb;
+use hydrascale_peer_proto::raft::v1 as pb;
 
 /// Result of greeting one address.
 #[derive(Clone, Debug, PartialEq)]

@@ -1,7 +1,7 @@
 //! Encoding of greetings and answers: sealed, and each answer bound to its greeting.
 
 use bytes::Bytes;
-use hydrascale_proto::raft::v1 as pb;
+use hydrascale_peer_proto::raft::v1 as pb;
 use prost::Message;
 use rand::RngCore;
 use subtle::ConstantTimeEq;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use hydrascale_proto::raft::v1 as pb;
-use hydrascale_proto::raft::v1::greeting_answer::State;
+use hydrascale_peer_proto::raft::v1 as pb;
+use hydrascale_peer_proto::raft::v1::greeting_answer::State;
 
 use super::{record_token, token_data};
 use crate::membership::bootstrap::{GreetingError, TOKEN_PREFIX, open_greeting, seal_answer};

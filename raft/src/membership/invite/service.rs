@@ -5,8 +5,8 @@ mod setup;
 
 use std::sync::Arc;
 
-use hydrascale_proto::raft::v1 as pb;
-use hydrascale_proto::raft::v1::{Admin, UseJoinToken, admin, admin_outcome};
+use hydrascale_peer_proto::raft::v1 as pb;
+use hydrascale_peer_proto::raft::v1::{Admin, UseJoinToken, admin, admin_outcome};
 use hydrascale_rpc::join_server::Join;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tonic::{Request, Response, Status};

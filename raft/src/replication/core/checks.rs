@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use hydrascale_proto::raft::v1::CheckLinkRequest;
+use hydrascale_peer_proto::raft::v1::CheckLinkRequest;
 use hydrascale_runtime::timers::last_tick;
 
 use super::Core;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::future::ready;
 use futures::stream::FuturesUnordered;
-use hydrascale_proto::raft::v1::IdentifyRequest;
+use hydrascale_peer_proto::raft::v1::IdentifyRequest;
 use openraft::raft::TransferLeaderRequest;
 use tokio::time::{sleep, sleep_until};
 

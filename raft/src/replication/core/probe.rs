@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use hydrascale_proto::raft::v1::{IdentifyReply, IdentifyRequest};
+use hydrascale_peer_proto::raft::v1::{IdentifyReply, IdentifyRequest};
 use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 

@@ -4,8 +4,8 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use hydrascale_proto::raft::v1::proposal::Body;
-use hydrascale_proto::raft::v1::{
+use hydrascale_peer_proto::raft::v1::proposal::Body;
+use hydrascale_peer_proto::raft::v1::{
     Admin, AdminDone, AdminOutcome, ForwardReply, ForwardRequest, Proposal, admin_outcome,
     forward_reply,
 };

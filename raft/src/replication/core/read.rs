@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use hydrascale_proto::raft::v1::{ReadIndexRequest, read_index_reply};
+use hydrascale_peer_proto::raft::v1::{ReadIndexRequest, read_index_reply};
 use openraft::ReadPolicy;
 use openraft::errors::{LinearizableReadError, RaftError};
 use tokio::sync::{mpsc, oneshot};

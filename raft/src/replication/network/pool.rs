@@ -9,7 +9,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, join_all};
-use hydrascale_proto::raft::v1::{IdentifyReply, IdentifyRequest};
+use hydrascale_peer_proto::raft::v1::{IdentifyReply, IdentifyRequest};
 use hydrascale_rpc::peer_client::PeerClient;
 use hydrascale_runtime::chain;
 use hyper::rt;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt, stream};
-use hydrascale_proto::raft::v1 as pb;
+use hydrascale_peer_proto::raft::v1 as pb;
 use hydrascale_runtime::chain;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};

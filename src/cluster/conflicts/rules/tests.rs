@@ -1,4 +1,4 @@
-use hydrascale_proto::introduction::v1::Standing;
+use hydrascale_peer_proto::introduction::v1::Standing;
 use proptest::prelude::*;
 
 use super::*;

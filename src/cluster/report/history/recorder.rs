@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use hydrascale_proto::history::v1::envelope::Kind;
-use hydrascale_proto::history::v1::{Envelope, Replica, Reply, Request, Sample};
+use hydrascale_peer_proto::history::v1::envelope::Kind;
+use hydrascale_peer_proto::history::v1::{Envelope, Replica, Reply, Request, Sample};
 use hydrascale_raft::{MemberStatus, Status};
 use hydrascale_types::ReplicaId;
 

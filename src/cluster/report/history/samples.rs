@@ -1,6 +1,6 @@
 //! Operations on lists of samples, which are ordered by time and do not overlap. Pure.
 
-use hydrascale_proto::history::v1::Sample;
+use hydrascale_peer_proto::history::v1::Sample;
 
 /// Time for which a sample is kept.
 const SPAN_MS: i64 = 3_600_000;

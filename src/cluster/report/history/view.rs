@@ -1,7 +1,7 @@
 //! Converts samples to the response of the API. Pure.
 
 use hydrascale_api_types::cluster::{ClusterHistory, HistoryEvent, HistorySample, ReplicaSample};
-use hydrascale_proto::history::v1::{Replica, Sample};
+use hydrascale_peer_proto::history::v1::{Replica, Sample};
 use hydrascale_types::{ReplicaId, Timestamp};
 
 /// Returns the history in cluster time, which is `time` when the clock of the samples is `now_ms`.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hydrascale_net::write_progress::counting;
-use hydrascale_proto::relay::v1::{MeshBatch, Presence};
+use hydrascale_peer_proto::relay::v1::{MeshBatch, Presence};
 use hydrascale_types::{NodeKey, ReplicaId};
 use prost::Message;
 use tokio::io::{AsyncReadExt, DuplexStream, duplex};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hydrascale_proto::relay::v1::{MeshBatch, Presence};
+use hydrascale_peer_proto::relay::v1::{MeshBatch, Presence};
 use hydrascale_types::{NodeKey, ReplicaId, TailnetId};
 use prost::Message;
 use tokio::time::Instant;

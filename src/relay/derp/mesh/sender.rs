@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{Stream, stream};
-use hydrascale_proto::relay::v1::{ForwardedPacket, MeshBatch, Presence};
+use hydrascale_peer_proto::relay::v1::{ForwardedPacket, MeshBatch, Presence};
 use hydrascale_types::{NodeKey, ReplicaId, TailnetId};
 use prost::Message;
 

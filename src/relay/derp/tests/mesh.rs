@@ -231,7 +231,7 @@ async fn a_packet_does_not_loop_between_two_hubs() {
 
 /// Returns a message that announces `key` as connected.
 fn three_as_two(key: NodeKey) -> bytes::Bytes {
-    use hydrascale_proto::relay::v1::{MeshBatch, Presence};
+    use hydrascale_peer_proto::relay::v1::{MeshBatch, Presence};
     use prost::Message;
     let presence = Presence { key: key.as_bytes().to_vec().into(), here: true, home: false };
     let batch = MeshBatch { presences: vec![presence], packets: Vec::new() };

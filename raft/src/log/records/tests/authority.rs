@@ -1,6 +1,6 @@
 //! Tests of replacing and resealing the certificate authority.
 
-use hydrascale_proto::raft::v1::{
+use hydrascale_peer_proto::raft::v1::{
     AdvanceAuthority, RenewCertificates, ResealAuthority, RotateAuthority,
 };
 use sha2::{Digest, Sha256};

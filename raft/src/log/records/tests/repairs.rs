@@ -1,6 +1,6 @@
 //! Tests of the repairs.
 
-use hydrascale_proto::raft::v1::{BeginRejoin, BeginTakeover, EndRepair};
+use hydrascale_peer_proto::raft::v1::{BeginRejoin, BeginTakeover, EndRepair};
 
 use super::super::repairs::REJOINS_PER_DAY_MAX;
 use super::*;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use hydrascale_proto::raft::v1 as pb;
-use hydrascale_proto::raft::v1::{Admin, BeginRejoin, admin, admin_outcome};
+use hydrascale_peer_proto::raft::v1 as pb;
+use hydrascale_peer_proto::raft::v1::{Admin, BeginRejoin, admin, admin_outcome};
 use hydrascale_runtime::chain;
 use tonic::{Request, Status};
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use hydrascale_proto::raft::v1::{self as pb, setup_reply};
+use hydrascale_peer_proto::raft::v1::{self as pb, setup_reply};
 use hydrascale_runtime::chain;
 use tokio::time::timeout;
 use tonic::Status;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use hydrascale_proto::raft::v1::{AppendRequest, append_reply};
+use hydrascale_peer_proto::raft::v1::{AppendRequest, append_reply};
 use openraft::ReadPolicy;
 
 use super::{Core, OVERLAP_AFTER};
