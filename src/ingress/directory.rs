@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
-use hydrascale_policy::{FUNNEL_INGRESS, FunnelPorts};
+use hydrascale_types::{FUNNEL_INGRESS, FunnelPorts};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 

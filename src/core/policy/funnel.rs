@@ -3,16 +3,15 @@
 //! An ingress has no index in the node table, so no rule applies to it. This module adds the only
 //! relation that it has: it is a peer of the Funnel nodes, and may call their ingress handler.
 
-mod ports;
 mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+pub use hydrascale_types::{FUNNEL_INGRESS, FunnelPorts};
 use ipnet::IpNet;
 
-pub use self::ports::FunnelPorts;
 pub(super) use self::warnings::funnel_warnings;
 use hydrascale_state::{Change, Node, State};
 use hydrascale_types::NodeId;
@@ -27,8 +26,6 @@ use crate::sets::address_set::AddressSet;
 
 /// Attribute of a node that may publish services through Funnel.
 pub const FUNNEL: &str = "funnel";
-/// Attribute of the tags whose nodes are ingresses.
-pub const FUNNEL_INGRESS: &str = "funnel-ingress";
 /// Attribute without which `tailscale funnel` does not run.
 const HTTPS: &str = "https";
 /// Peer capability that opens `/v0/ingress` of the peer API.

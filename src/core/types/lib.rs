@@ -3,6 +3,7 @@
 
 mod duration;
 mod finding;
+mod funnel;
 mod go_bool;
 mod ids;
 mod keys;
@@ -19,6 +20,7 @@ pub use self::duration::{
     parse_prometheus_duration,
 };
 pub use self::finding::{Finding, FindingCode, Severity, describe_replicas};
+pub use self::funnel::{FUNNEL_INGRESS, FunnelPorts};
 pub use self::go_bool::parse_go_bool;
 pub use self::ids::{NodeId, RegionId, TailnetId, UserId};
 pub use self::keys::{DiscoKey, KeyParseError, LockKey, MachineKey, MachinePrivateKey, NodeKey};

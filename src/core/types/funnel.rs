@@ -1,8 +1,10 @@
-//! Public ports of a Funnel node, written as a node attribute.
+//! Node attributes by which the policy configures the ingresses of Funnel.
 
 use std::collections::BTreeSet;
 
-/// Name of the attribute without its query.
+/// Attribute of the tags whose nodes are ingresses.
+pub const FUNNEL_INGRESS: &str = "funnel-ingress";
+/// Name of the attribute with the ports, without its query.
 const ATTRIBUTE: &str = "https://tailscale.com/cap/funnel-ports";
 const QUERY: &str = "?ports=";
 /// Ports of a node whose attributes name none, as in Tailscale.
@@ -28,16 +30,18 @@ impl FunnelPorts {
         })
     }
 
-    pub(super) fn standard() -> Self {
+    /// Returns the ports of a node whose attributes name none.
+    pub fn standard() -> Self {
         Self(STANDARD.iter().map(|port| (*port, *port)).collect())
     }
 
-    pub(crate) fn is_attribute(name: &str) -> bool {
+    /// Returns true if the attribute is a list of ports, even a malformed one.
+    pub fn is_attribute(name: &str) -> bool {
         name.starts_with(ATTRIBUTE)
     }
 
     /// Parses an attribute with a list such as `443,8000-8010`.
-    pub(super) fn parse(name: &str) -> Option<Self> {
+    pub fn parse(name: &str) -> Option<Self> {
         let list = name.strip_prefix(ATTRIBUTE)?.strip_prefix(QUERY)?;
         let ranges = list.split(',').map(|range| {
             let (first, last) = range.split_once('-').unwrap_or((range, range));
@@ -54,14 +58,15 @@ impl FunnelPorts {
     }
 
     /// Returns the ports for the node's own attribute, with which `tailscale funnel` runs.
-    pub(super) fn for_command(mut self) -> Self {
+    pub fn for_command(mut self) -> Self {
         if !self.contains(COMMAND_PORT) {
             self.0.insert((COMMAND_PORT, COMMAND_PORT));
         }
         self
     }
 
-    pub(super) fn attribute(&self) -> String {
+    /// Returns the attribute that lists these ports.
+    pub fn attribute(&self) -> String {
         let ranges = self.0.iter().map(|(first, last)| match first == last {
             true => first.to_string(),
             false => format!("{first}-{last}"),
