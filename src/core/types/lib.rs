@@ -26,3 +26,7 @@ pub use self::ids::{NodeId, RegionId, TailnetId, UserId};
 pub use self::keys::{DiscoKey, KeyParseError, LockKey, MachineKey, MachinePrivateKey, NodeKey};
 pub use self::meter::{Meter, OverBudget};
 pub use self::release::Release;
+
+/// Maximum length of a policy, in bytes. A policy of 1,000 rules has about 100 KB. With its
+/// metadata the longest one fits into 4 MiB: one log entry, and the default limit of gRPC clients.
+pub const POLICY_BYTES_MAX: usize = 4_000_000;

@@ -3,14 +3,12 @@
 
 use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{Quota, RefusalCode, SetPolicy};
+pub use hydrascale_types::POLICY_BYTES_MAX;
 
 use crate::apply::result::{OpResult, done, invalid, refuse};
 use crate::apply::txn::Txn;
 use crate::{PolicyVersion, names, reason};
 
-/// Maximum length of a policy, in bytes. A policy of 1,000 rules has about 100 KB. With its
-/// metadata the longest one fits into 4 MiB: one log entry, and the default limit of gRPC clients.
-pub const POLICY_BYTES_MAX: usize = 4_000_000;
 /// Maximum length of the author's name, in bytes.
 const AUTHOR_BYTES_MAX: usize = 256;
 /// Maximum number of stored versions. Old versions are kept in memory, for review and rollback.

@@ -1,6 +1,6 @@
 //! Values of a HuJSON text, and its limits.
 
-use hydrascale_state::POLICY_BYTES_MAX;
+use hydrascale_types::POLICY_BYTES_MAX;
 
 use crate::error::Position;
 
