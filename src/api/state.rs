@@ -1,16 +1,18 @@
 //! State that all requests to one tailnet share. Handlers reach it only through their `Call`.
 
+use std::error::Error;
 use std::sync::Arc;
 
 use axum::http::Extensions;
+use futures::future::BoxFuture;
 use hydrascale_cluster::{AuditEvent, Cluster};
 use hydrascale_config::{OidcConfig, PolicyMode};
-use hydrascale_identity::federation::Issuers;
+use hydrascale_identity::federation::{self, Issuers};
 use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_net::client_address::{ClientAddress, report_refusal};
 use hydrascale_net::clock::Clock;
 use hydrascale_net::reloadable::Reloadable;
-use hydrascale_webhooks::WebhookOptions;
+use hydrascale_webhooks::{Downloader, WebhookOptions};
 use tokio::sync::Mutex;
 
 use super::additional::{Additional, Operator};
@@ -77,7 +79,7 @@ impl ApiState {
             server_url: Arc::default(),
             limits: Arc::default(),
             response_budget: None,
-            issuers: Arc::new(webhooks.issuers()),
+            issuers: Arc::new(Issuers::new(Arc::new(IssuerTransport(webhooks.downloader())))),
             node_list: NodeList::default(),
             inventory: Arc::default(),
             additional: None,
@@ -117,5 +119,18 @@ impl ApiState {
             target: String::new(),
         };
         self.cluster.audit_refusal(event, &error.to_string());
+    }
+}
+
+/// Reaches the issuers of federated identities at the addresses that are allowed for webhooks.
+struct IssuerTransport(Downloader);
+
+impl federation::Transport for IssuerTransport {
+    fn get<'a>(
+        &'a self,
+        url: &'a str,
+        bytes_max: usize,
+    ) -> BoxFuture<'a, Result<Vec<u8>, Box<dyn Error + Send + Sync>>> {
+        Box::pin(self.0.get(url, bytes_max))
     }
 }

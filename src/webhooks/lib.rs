@@ -18,3 +18,4 @@ pub use self::destination::{DestinationError, Destinations};
 pub use self::metrics::WebhookMetrics;
 pub use self::options::{Field, SecretError, WebhookOptions};
 pub use self::payload::revealed_area;
+pub use self::transport::Downloader;

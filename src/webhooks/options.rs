@@ -1,18 +1,15 @@
 //! Settings of this replica for webhooks, and access to their encrypted fields.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use hydrascale_cluster::secrets::encryption;
 use hydrascale_cluster::secrets::encryption::EncryptionError;
 use hydrascale_cluster::{NoiseKeyError, NoiseKeySource};
-use hydrascale_identity::federation::Issuers;
 use hydrascale_proto::state::v1::WebhookRow;
 use hydrascale_state::State;
 use zeroize::Zeroizing;
 
 use super::destination::Destinations;
-use super::transport::Http;
+use super::transport::{Downloader, Http};
 
 /// Settings that the API and the delivery share.
 #[derive(Clone)]
@@ -80,9 +77,9 @@ impl WebhookOptions {
         Ok(String::from_utf8_lossy(&bytes).into_owned().into())
     }
 
-    /// Returns a cache of issuers' keys that reaches the same addresses as webhooks.
-    pub fn issuers(&self) -> Issuers {
-        Issuers::new(Arc::new(Http::new(self.destinations.clone())))
+    /// Returns a client that reaches the same addresses as webhooks.
+    pub fn downloader(&self) -> Downloader {
+        Downloader(Http::new(self.destinations.clone()))
     }
 
     /// Returns options with a fixed key that allow only public addresses.
@@ -91,7 +88,7 @@ impl WebhookOptions {
         use hydrascale_types::MachinePrivateKey;
         Self {
             destinations: Destinations::new(Vec::new().into()),
-            noise_key: Arc::new(|_| Ok(MachinePrivateKey::from_bytes([1; 32]))),
+            noise_key: std::sync::Arc::new(|_| Ok(MachinePrivateKey::from_bytes([1; 32]))),
         }
     }
 }

@@ -6,7 +6,6 @@ use std::io;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http_body_util::{BodyExt, Full};
-use hydrascale_identity::federation;
 use hydrascale_net::http_client::{self, ConnectError, Connector, Stream};
 use hydrascale_runtime::chain;
 use hyper::header::CONTENT_TYPE;
@@ -97,13 +96,20 @@ impl Transport for Http {
     }
 }
 
-impl federation::Transport for Http {
-    fn get<'a>(
-        &'a self,
-        url: &'a str,
+/// Client that fetches documents from the addresses that webhooks may reach.
+pub struct Downloader(pub(super) Http);
+
+impl Downloader {
+    /// Returns the body of a response with status 200.
+    ///
+    /// # Errors
+    /// The address is not allowed, the request fails, or the body has more than `bytes_max` bytes.
+    pub async fn get(
+        &self,
+        url: &str,
         bytes_max: usize,
-    ) -> BoxFuture<'a, Result<Vec<u8>, Box<dyn Error + Send + Sync>>> {
-        async move { Ok(self.download(url, bytes_max).await?) }.boxed()
+    ) -> Result<Vec<u8>, Box<dyn Error + Send + Sync>> {
+        Ok(self.0.download(url, bytes_max).await?)
     }
 }
 
