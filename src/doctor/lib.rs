@@ -18,6 +18,7 @@ mod port_80;
 mod ports;
 mod probe;
 mod provider;
+pub mod relay_check;
 mod relays;
 mod report;
 mod server_url;

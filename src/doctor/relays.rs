@@ -2,9 +2,9 @@
 
 use hydrascale_config::ServerUrl;
 use hydrascale_control::{Diagnosis, ReplicaRelay};
-use hydrascale_relay::check::{Announced, once};
 use hydrascale_types::FindingCode;
 
+use crate::relay_check::{Announced, once};
 use crate::report::{Check, Report};
 use crate::server_url::Site;
 

@@ -1,6 +1,5 @@
-//! DERP relay and STUN server of a replica, and the check of the addresses that replicas announce.
+//! DERP relay and STUN server of a replica, and the probes that tell which replica answers at an address.
 
-pub mod check;
 pub mod derp;
 mod identity;
 pub mod probe;

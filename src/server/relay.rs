@@ -13,12 +13,12 @@ use std::time::Duration;
 use hydrascale_cluster::Cluster;
 use hydrascale_config::{Config, RelayCertificate, RelayPortKind};
 use hydrascale_control::Transport;
+use hydrascale_doctor::relay_check;
 use hydrascale_net::acceptor::Acceptor;
 use hydrascale_net::certificate::CertificateFiles;
 use hydrascale_net::clock::now;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_raft::Keyring;
-use hydrascale_relay::check;
 use hydrascale_relay::derp::{
     BootstrapDns, CertificateSource, RelayConfig, RelayHandle, RelayListener, RelayPrivateKey,
     RelayServer, RelayTls,
@@ -214,7 +214,7 @@ pub(super) fn spawn_check(config: &Config, cluster: Cluster, tasks: &mut JoinSet
     let should_probe = config.derp.check_addresses;
     tasks.spawn(async move {
         let publish = |warnings| cluster.relay_warnings().set(warnings);
-        check::run(|| cluster.state(), (url.host(), url.port()), should_probe, publish).await;
+        relay_check::run(|| cluster.state(), (url.host(), url.port()), should_probe, publish).await;
     });
 }
 

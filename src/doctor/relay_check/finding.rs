@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use hydrascale_relay::probe::ProbeError;
 use hydrascale_types::{Finding, FindingCode};
 
 use super::{Address, Announced, Answer, Server, Service};
-use crate::probe::ProbeError;
 
 /// Remedy for an address that belongs to one replica.
 const OWN_ADDRESS: &str = "set each replica's own address in derp.server.ipv4, derp.server.ipv6 \

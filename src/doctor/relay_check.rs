@@ -13,14 +13,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use hydrascale_relay::Identity;
+use hydrascale_relay::probe::{self, Expected, ProbeError};
 use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::{Relay, Replica, State};
 use hydrascale_types::{Finding, ReplicaId};
 use tokio::time::Instant;
 
 use self::finding::{duplicates, judge};
-use crate::Identity;
-use crate::probe::{self, Expected, ProbeError};
 
 /// Interval at which the announcements are read.
 const TICK: Duration = Duration::from_secs(1);
