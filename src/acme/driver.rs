@@ -4,11 +4,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use hydrascale_cluster::{Alarm, AppliedChange, Cluster, ProposeError};
+use hydrascale_findings::FindingCode;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AcmeProgress, SetAcmeProgress};
 use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::State;
-use hydrascale_types::{FindingCode, Timestamp};
+use hydrascale_types::Timestamp;
 use tokio::time::{sleep, timeout_at};
 
 use super::authority::{Authority, txt_record};

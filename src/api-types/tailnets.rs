@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use hydrascale_findings::Finding;
 use hydrascale_state::rights::Area::Tailnets;
-use hydrascale_types::{Finding, Timestamp};
+use hydrascale_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use hydrascale_cluster::backup::Contents;
 use hydrascale_cluster::{Alarm, Cluster};
+use hydrascale_findings::FindingCode;
 use hydrascale_raft::BackupError;
 use hydrascale_runtime::chain;
-use hydrascale_types::FindingCode;
 use tokio::time::Instant;
 
 use crate::generations::expired;

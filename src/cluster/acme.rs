@@ -2,10 +2,11 @@
 
 use std::sync::atomic::Ordering;
 
+use hydrascale_findings::{Finding, FindingCode};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AcmeMode, SetAcmeMode};
 use hydrascale_state::State;
-use hydrascale_types::{Finding, FindingCode, Timestamp};
+use hydrascale_types::Timestamp;
 
 use super::error::ProposeError;
 use super::handle::Cluster;

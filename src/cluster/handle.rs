@@ -4,6 +4,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use hydrascale_findings::Finding;
 use hydrascale_net::cpu_share::CpuShare;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_net::tasks::Tasks;
@@ -13,7 +14,7 @@ use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::{Outage, Scope, Status};
 use hydrascale_state::{MapStreamNo, State};
-use hydrascale_types::{Finding, NodeId, ReplicaId, Timestamp};
+use hydrascale_types::{NodeId, ReplicaId, Timestamp};
 use tokio::sync::{Semaphore, broadcast, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::Instant;

@@ -14,12 +14,13 @@ pub(crate) mod stored;
 
 use hydrascale_api_types::cluster::{AnnouncedStatus, ClusterReport, MemberReport};
 use hydrascale_config::ProviderConfig;
+use hydrascale_findings::{Finding, FindingCode};
 use hydrascale_policy::attribute_warning;
 use hydrascale_raft::{Levels, MemberStatus, Status, sealed_under};
 use hydrascale_state::settings::Setting;
 use hydrascale_state::{AttributeKind, State};
 use hydrascale_tailnets::Tailnets;
-use hydrascale_types::{Finding, FindingCode, ReplicaId, Timestamp};
+use hydrascale_types::{ReplicaId, Timestamp};
 
 use self::alarms::alarm_findings;
 use self::config::Configs;

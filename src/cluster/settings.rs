@@ -4,11 +4,11 @@
 //! by itself, so that the change of one key does not bring along the outdated values of others.
 
 use hydrascale_config::digest_key;
+use hydrascale_findings::FindingCode;
 use hydrascale_proto::state::v1::{ConfigSummary, Settings};
 use hydrascale_raft::LEVEL_0_2;
 use hydrascale_state::State;
 use hydrascale_state::settings::{FileSettings, Setting};
-use hydrascale_types::FindingCode;
 
 use super::handle::Cluster;
 use crate::report::config::{Configs, digest_of};

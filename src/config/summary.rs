@@ -4,12 +4,12 @@ mod audited;
 
 use std::time::Duration;
 
+use hydrascale_findings::{Finding, FindingCode};
 use hydrascale_netmap::FeatureConfig;
 use hydrascale_netmap::dns::DnsConfig;
 use hydrascale_proto::state::v1::{ConfigFinding, ConfigSummary, KeyDigest};
 use hydrascale_state::settings::{FileSettings, Setting};
 use hydrascale_state::{MaxLifetimes, Settings};
-use hydrascale_types::{Finding, FindingCode};
 use ipnet::{Ipv4Net, Ipv6Net};
 use serde::Serialize;
 use serde_json::{Value, json};

@@ -6,8 +6,8 @@ use std::path::Path;
 use hydrascale_api_types::cluster::{ClusterReport, GET_CLUSTER_STATUS};
 use hydrascale_cli::{ApiClient, ClientError};
 use hydrascale_config::ClientConfig;
+use hydrascale_findings::{Finding, FindingCode};
 use hydrascale_raft::UnfinishedEntry;
-use hydrascale_types::{Finding, FindingCode};
 
 use crate::relays;
 use crate::report::{Check, Check::Cluster, Report};

@@ -13,11 +13,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use hydrascale_findings::Finding;
 use hydrascale_relay::Identity;
 use hydrascale_relay::probe::{self, Expected, ProbeError};
 use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::{Relay, Replica, State};
-use hydrascale_types::{Finding, ReplicaId};
+use hydrascale_types::ReplicaId;
 use tokio::time::Instant;
 
 use self::finding::{duplicates, judge};

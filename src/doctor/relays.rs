@@ -2,7 +2,7 @@
 
 use hydrascale_config::ServerUrl;
 use hydrascale_control::{Diagnosis, ReplicaRelay};
-use hydrascale_types::FindingCode;
+use hydrascale_findings::FindingCode;
 
 use crate::relay_check::{Announced, once};
 use crate::report::{Check, Report};

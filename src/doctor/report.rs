@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 
 use clap::ValueEnum;
-use hydrascale_types::FindingCode;
-pub(crate) use hydrascale_types::Severity;
+use hydrascale_findings::FindingCode;
+pub(crate) use hydrascale_findings::Severity;
 use serde::Serialize;
 
 /// Maximum length of a text in characters. It may quote the answer of another server.
@@ -87,7 +87,7 @@ impl Report {
     pub(crate) fn include(
         &mut self,
         check: Check,
-        finding: &hydrascale_types::Finding,
+        finding: &hydrascale_findings::Finding,
         repeats: Option<Check>,
     ) {
         self.push(Finding {

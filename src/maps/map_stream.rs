@@ -38,9 +38,10 @@ use std::future::pending;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use hydrascale_findings::Finding;
 use hydrascale_netmap::{KeepAlive, NetmapConfig, NetmapInput};
 use hydrascale_state::State;
-use hydrascale_types::{Finding, NodeId, Timestamp};
+use hydrascale_types::{NodeId, Timestamp};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::sleep;

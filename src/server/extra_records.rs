@@ -14,12 +14,12 @@ use std::time::Duration;
 
 use hydrascale_cluster::{Alarm, AuditEvent, Cluster};
 use hydrascale_config::{Config, ExtraRecordsFile};
+use hydrascale_findings::FindingCode;
 use hydrascale_netmap::dns::ExtraRecord;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::ExtraRecords;
-use hydrascale_types::FindingCode;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 

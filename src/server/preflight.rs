@@ -16,10 +16,11 @@ use std::sync::Arc;
 
 use hydrascale_cluster::{Cluster, Machine};
 use hydrascale_config::{Config, ConfigErrors, Notice};
+use hydrascale_findings::{Finding, FindingCode};
 use hydrascale_raft::{KeyId, Replica, StoreRequirements};
 use hydrascale_runtime::chain;
 use hydrascale_state::State;
-use hydrascale_types::{Finding, FindingCode, Timestamp};
+use hydrascale_types::Timestamp;
 use tokio::task::spawn_blocking;
 
 use crate::boot::has_data;

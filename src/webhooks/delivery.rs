@@ -7,13 +7,14 @@ use std::time::Duration;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use hydrascale_cluster::{Alarm, Cluster};
+use hydrascale_findings::FindingCode;
 use hydrascale_net::clock::Clock;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{DequeueEvents, WebhookProvider, WebhookRow};
 use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::State;
-use hydrascale_types::{FindingCode, Timestamp};
+use hydrascale_types::Timestamp;
 use reqwest::StatusCode;
 use tokio::time::{sleep, timeout};
 

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use hydrascale_cluster::{Alarm, Cluster, ProposeError, ReadError};
+use hydrascale_findings::FindingCode;
 use hydrascale_netmap::NetmapInput;
 use hydrascale_proto::state::v1::SetFunnelRecords;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_runtime::timers::next_tick;
-use hydrascale_types::FindingCode;
 use tokio::time::sleep;
 
 use super::metrics::DnsMetrics;

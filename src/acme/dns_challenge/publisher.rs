@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use hydrascale_cluster::{Alarm, Cluster, ProposeError};
+use hydrascale_findings::FindingCode;
 use hydrascale_netmap::dns::challenge_name;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{AddDnsChallenge, DeleteDnsChallenge, DnsChallenge};
 use hydrascale_runtime::rate::{KeyedRateLimiter, Rate};
 use hydrascale_state::{Node, State};
-use hydrascale_types::{FindingCode, NodeId, Timestamp};
+use hydrascale_types::{NodeId, Timestamp};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 

@@ -4,7 +4,8 @@
 //! Fields that an older replica does not send have their default value.
 
 use hydrascale_admin::{MemberStatus, Status};
-use hydrascale_types::{Finding, FindingCode, RegionId, ReplicaId, ReplicaNames, Timestamp};
+use hydrascale_findings::{Finding, FindingCode};
+use hydrascale_types::{RegionId, ReplicaId, ReplicaNames, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -8,6 +8,7 @@ use hydrascale_api_types::cluster::{
 };
 use hydrascale_cluster::{Cluster, ProposeError};
 use hydrascale_config::{OidcConfig, PolicyMode};
+use hydrascale_findings::Finding;
 use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_netmap::NetmapInput;
 use hydrascale_policy::{Owner, ParsedPolicy};
@@ -16,7 +17,7 @@ use hydrascale_proto::state::v1::{self as pb, AddressPools};
 use hydrascale_raft::{JoinTokenStatus, Status};
 use hydrascale_state::{Authority, Part, State};
 use hydrascale_tailnets::Tailnets;
-use hydrascale_types::{Finding, ReplicaId, Timestamp};
+use hydrascale_types::{ReplicaId, Timestamp};
 use hydrascale_webhooks::WebhookOptions;
 use tokio::sync::Mutex;
 

@@ -166,10 +166,9 @@ async fn offboard(
     let all = Vec::from_iter(all.filter(|entity| before.is_revocable(entity, now)));
     let (kept, ended) = outcome(&call, &before, &all);
     let after = call.newest_state();
-    let seen = after
-        .exposed_secrets(now)
-        .filter(|secret| accounts.contains(&secret.1))
-        .map(|(entity, user)| after.exposure_warning(&entity, user).to_string());
+    let seen = after.exposed_secrets(now).filter(|secret| accounts.contains(&secret.1)).map(
+        |(entity, user)| hydrascale_cluster::exposure_warning(&after, &entity, user).to_string(),
+    );
     let mentions = mentions
         .iter()
         .map(|place| format!("the policy names the user at {place}: remove the name"));

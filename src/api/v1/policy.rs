@@ -20,12 +20,12 @@ use hydrascale_api_types::policy::{
 };
 use hydrascale_cluster::{ProposeError, attach_references, retired_tag_warnings};
 use hydrascale_config::PolicyMode;
+use hydrascale_findings::Finding;
 use hydrascale_machine::LEVEL_0_2;
 use hydrascale_policy::{CheckedPolicy, unmatched_rules};
 use hydrascale_proto::state::v1::{RefusalCode, SetPolicy};
 use hydrascale_state::{POLICY_BYTES_MAX, Part, PolicyVersion, State};
 use hydrascale_syntax::hujson;
-use hydrascale_types::Finding;
 use sha2::{Digest, Sha256};
 
 use crate::blocking::run_blocking;

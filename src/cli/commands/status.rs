@@ -11,9 +11,9 @@ use hydrascale_api_types::logins::LIST_PENDING_LOGINS;
 use hydrascale_api_types::nodes::LIST_NODES;
 use hydrascale_api_types::session::{GET_SESSION, SessionResponse};
 use hydrascale_api_types::{Call, NoBody, NodeJson};
+use hydrascale_findings::Finding;
 use hydrascale_state::FIRST_TAILNET_NAME;
 use hydrascale_state::rights::Rights;
-use hydrascale_types::Finding;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

@@ -6,10 +6,11 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use hydrascale_findings::FindingCode;
 use hydrascale_peer_proto::raft::v1::Fork;
 use hydrascale_proto::state::v1::InitTailnet;
 use hydrascale_state::testing::init;
-use hydrascale_types::{FindingCode, ReplicaId, Timestamp};
+use hydrascale_types::{ReplicaId, Timestamp};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 

@@ -1,8 +1,9 @@
 //! What operators are told about conflicting clusters. No text advises deleting data: either
 //! cluster may have the only copy of a change.
 
+use hydrascale_findings::{Finding, FindingCode};
 use hydrascale_peer_proto::introduction::v1::{Concession, Ground, Introduction};
-use hydrascale_types::{Finding, FindingCode, Timestamp};
+use hydrascale_types::Timestamp;
 
 use super::knowledge::{Knowledge, Sighting};
 use super::rules::{self, Trust};

@@ -1,11 +1,11 @@
 //! Jobs for a policy that did not come through the API, but from an import, an older backup or
 //! an older version.
 
+use hydrascale_findings::FindingCode;
 use hydrascale_policy::{hidden_characters, pending_email_matches, references};
 use hydrascale_proto::state::v1::SetPolicyReferences;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::{PolicyVersion, State};
-use hydrascale_types::FindingCode;
 
 use super::JobInput;
 use crate::report::alarms::{Alarm, clear_command};

@@ -2,11 +2,11 @@
 
 mod downgrade;
 
+use hydrascale_findings::{Finding, FindingCode};
 use hydrascale_proto::state::v1::SetAlarm;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::LEVEL_0_2;
 use hydrascale_state::State;
-use hydrascale_types::{Finding, FindingCode};
 
 use crate::handle::Cluster;
 

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hydrascale_config::settings_digests;
+use hydrascale_findings::{Finding, FindingCode, describe_replicas};
 use hydrascale_proto::state::v1::ConfigSummary;
 use hydrascale_state::settings::FileSettings;
-use hydrascale_types::{Finding, FindingCode, ReplicaId, describe_replicas};
+use hydrascale_types::ReplicaId;
 
 /// Configurations of the members that have announced one.
 pub(crate) struct Configs<'a>(pub(crate) BTreeMap<ReplicaId, &'a ConfigSummary>);

@@ -1,7 +1,8 @@
 //! Warnings about the hosts of the replicas: faults, states that differ, clocks, links and disks.
 
+use hydrascale_findings::{Finding, FindingCode};
 use hydrascale_raft::{MemberStatus, Status, TimeState, broken_link};
-use hydrascale_types::{Finding, FindingCode, ReplicaId};
+use hydrascale_types::ReplicaId;
 
 /// Offset of a clock, in milliseconds, from which an operator should check its time service.
 const CLOCK_OFFSET_WARNING_MS: u64 = 2000;

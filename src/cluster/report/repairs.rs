@@ -3,12 +3,13 @@
 
 use std::time::Duration;
 
+use hydrascale_findings::{Finding, FindingCode};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::{Repair, RepairKind};
 use hydrascale_runtime::timers::ticks;
 use hydrascale_state::{AUDIT_REPAIR_ACTION, AUDIT_TRIM_ACTION, State};
-use hydrascale_types::{Finding, FindingCode, Timestamp};
+use hydrascale_types::Timestamp;
 use tokio::task::JoinSet;
 
 use super::alarms::Alarm;

@@ -3,12 +3,13 @@
 
 use std::collections::BTreeSet;
 
+use hydrascale_findings::{Finding, FindingCode};
 use hydrascale_proto::state::v1::{Interface, OauthClientRow};
 use hydrascale_state::rights::Area::{AuthKeys, Devices, Routes, Services};
 use hydrascale_state::rights::Rights;
 use hydrascale_state::secret::SecretKind;
 use hydrascale_state::{Entity, MaxLifetimes, Name, PreAuthKey, State, admits_strangers};
-use hydrascale_types::{Finding, FindingCode, Timestamp};
+use hydrascale_types::{Timestamp, UserId};
 
 /// Maximum number of warnings of one kind, and of the entries in one warning.
 const LISTED_MAX: usize = 10;
@@ -18,7 +19,7 @@ pub(crate) fn warnings(state: &State, now: Timestamp) -> Vec<Finding> {
     let max = state.settings().map(|settings| settings.max_lifetimes()).unwrap_or_default();
     let exposed = state.exposed_secrets(now).take(LISTED_MAX);
     exposed
-        .map(|(entity, user)| state.exposure_warning(&entity, user))
+        .map(|(entity, user)| exposure_warning(state, &entity, user))
         .chain(retired_tag_warnings(state, now))
         .chain(route_conflicts(state))
         .chain(open_identities(state))
@@ -28,6 +29,12 @@ pub(crate) fn warnings(state: &State, now: Timestamp) -> Vec<Finding> {
         .chain(nameless_users(state))
         .chain(namesakes(state))
         .collect()
+}
+
+/// Returns the warning about one of [`State::exposed_secrets`].
+pub fn exposure_warning(state: &State, entity: &Entity, user: UserId) -> Finding {
+    let (problem, remedy) = state.describe_exposure(entity, user);
+    Finding::new(FindingCode::SecretExposed, entity.to_string(), problem).with_remedy(remedy)
 }
 
 /// Joins the first entries and counts the others; `None` if there are none.

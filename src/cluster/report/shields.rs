@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
+use hydrascale_findings::{Finding, FindingCode};
 use hydrascale_state::{Name, Node, State};
-use hydrascale_types::{Finding, FindingCode};
 
 /// Maximum number of warnings; the next ones appear when these nodes are fixed.
 const WARNINGS_MAX: usize = 10;

@@ -1,8 +1,8 @@
 //! Warnings about tailnets that store too much.
 
+use hydrascale_findings::{Finding, FindingCode};
 use hydrascale_proto::state::v1::Quota;
 use hydrascale_state::{KEY_SCOPES_MAX, State};
-use hydrascale_types::{Finding, FindingCode};
 
 /// Returns a warning if an additional tailnet is near or above its quota `stored_bytes`.
 pub fn storage_warning(state: &State) -> Option<Finding> {

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use hydrascale_findings::{Finding, FindingCode};
 use hydrascale_proto::state::v1::{ScimProvider, ScimRole};
 use hydrascale_state::{User, UserRole, provider_group};
 use hydrascale_types::parse_go_duration;
-use hydrascale_types::{Finding, FindingCode};
 
 use super::client::ApiSecret;
 use super::scim::ScimConfig;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use hydrascale_cluster::Alarm;
+use hydrascale_findings::FindingCode;
 use hydrascale_runtime::timers::next_tick;
-use hydrascale_types::FindingCode;
 use tokio::time::Instant;
 
 use super::{OVERLOAD_RETRY_SECONDS, QUEUE_DELAY_MAX};

@@ -2,7 +2,6 @@
 //! protocol ([`tailcfg`]), and YAML values with their positions ([`yaml`]).
 
 mod duration;
-mod finding;
 mod funnel;
 mod go_bool;
 mod ids;
@@ -19,7 +18,6 @@ pub use self::duration::{
     DurationError, GoDuration, GoDurationError, format_duration, parse_go_duration,
     parse_prometheus_duration,
 };
-pub use self::finding::{Finding, FindingCode, Severity, describe_replicas};
 pub use self::funnel::{FUNNEL_INGRESS, FunnelPorts};
 pub use self::go_bool::parse_go_bool;
 pub use self::ids::{NodeId, RegionId, TailnetId, UserId};

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use hydrascale_findings::{Finding, FindingCode};
 use hydrascale_relay::probe::ProbeError;
-use hydrascale_types::{Finding, FindingCode};
 
 use super::{Address, Announced, Answer, Server, Service};
 

@@ -9,10 +9,11 @@ use axum::response::Redirect;
 use hydrascale_acme::{AcmeMetrics, Keys, Responder, challenge_routes};
 use hydrascale_cluster::Alarm;
 use hydrascale_config::{ApiSecret, PublicAddress, ServerUrl};
+use hydrascale_findings::FindingCode;
 use hydrascale_net::clock::{Clock, now};
 use hydrascale_net::http_client::Proxies;
 use hydrascale_raft::{Keyring, SealingKeys};
-use hydrascale_types::{FindingCode, ReplicaId, ReplicaNames};
+use hydrascale_types::{ReplicaId, ReplicaNames};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 

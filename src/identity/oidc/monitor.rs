@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use futures::future::{join, join_all};
 use hydrascale_cluster::{Alarm, alarm_findings};
+use hydrascale_findings::FindingCode;
 use hydrascale_proto::state::v1::RecordRefreshRound;
 use hydrascale_runtime::timers::next_tick;
 use hydrascale_state::State;
-use hydrascale_types::FindingCode;
 use tokio::time::Instant;
 
 use super::context::Sso;

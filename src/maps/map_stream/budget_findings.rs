@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use hydrascale_findings::{Finding, FindingCode};
 use hydrascale_net::cpu_share::CpuShare;
 use hydrascale_net::tasks::joined;
 use hydrascale_netmap::NetmapInput;
-use hydrascale_types::{Finding, FindingCode};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use hydrascale_cluster::{Alarm, Cluster};
 use hydrascale_config::{Config, SealingKeySource};
+use hydrascale_findings::FindingCode;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_peer_proto::raft::v1::PreflightReply;
 use hydrascale_raft::PreflightQueue;
 use hydrascale_runtime::timers::next_tick;
-use hydrascale_types::FindingCode;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;

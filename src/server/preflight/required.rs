@@ -2,11 +2,11 @@
 
 use hydrascale_config::Config;
 use hydrascale_doctor::{ConfigCheck, check_collisions};
+use hydrascale_findings::FindingCode;
 use hydrascale_net::clock::now;
 use hydrascale_raft::{KeyId, sealed_under};
 use hydrascale_relay::derp::RelayPrivateKey;
 use hydrascale_runtime::chain;
-use hydrascale_types::FindingCode;
 
 use super::{NextStart, Preflight, StartProblem};
 use crate::additional::check_base_domain;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use hydrascale_api_types::cluster::ClusterReport;
+use hydrascale_findings::{Finding, FindingCode};
 use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_netmap::NetmapInput;
-use hydrascale_types::{Finding, FindingCode};
 
 /// Maximum number of nodes that are named for one kind of problem.
 const NODES_MAX: usize = 10;

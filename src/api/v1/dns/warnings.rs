@@ -1,11 +1,11 @@
 //! Warnings about DNS settings that have no effect.
 
 use hydrascale_cluster::Cluster;
+use hydrascale_findings::{Finding, FindingCode};
 use hydrascale_netmap::dns::{DnsConfig, DnsSettings, configured_records};
 use hydrascale_policy::ParsedPolicy;
 use hydrascale_state::{ALIAS, AliasTarget, SERVICE_PREFIX, State};
 use hydrascale_types::tailcfg::DnsRecord;
-use hydrascale_types::{Finding, FindingCode};
 
 /// Maximum number of warnings of one kind; the next ones appear when these are fixed.
 const WARNINGS_MAX: usize = 10;

@@ -57,8 +57,8 @@ impl Cluster {
 
 #[cfg(test)]
 mod tests {
+    use hydrascale_findings::FindingCode;
     use hydrascale_proto::state::v1::ReplicaUp;
-    use hydrascale_types::FindingCode;
 
     use crate::Alarm;
     use crate::testing::{Start as _, Tailnet};

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::CreatorRow;
-use hydrascale_types::{Finding, FindingCode, NodeId, Timestamp, UserId};
+use hydrascale_types::{NodeId, Timestamp, UserId};
 use imbl::OrdMap;
 
 use crate::reason::{self, Reason};
@@ -283,8 +283,8 @@ impl State {
         })
     }
 
-    /// Returns the warning about one of [`Self::exposed_secrets`].
-    pub fn exposure_warning(&self, entity: &Entity, user: UserId) -> Finding {
+    /// Returns the problem and the remedy for one of [`Self::exposed_secrets`].
+    pub fn describe_exposure(&self, entity: &Entity, user: UserId) -> (String, String) {
         let name = |entity: &Entity| {
             let former = || self.creation(entity).map(|row| row.name.clone());
             (self.name_of(entity).or_else(former)).unwrap_or_else(|| entity.to_string())
@@ -307,7 +307,7 @@ impl State {
             name(entity)
         );
         let remedy = format!("{rotation}, or accept the risk with `credentials confirm {entity}`");
-        Finding::new(FindingCode::SecretExposed, entity.to_string(), problem).with_remedy(remedy)
+        (problem, remedy)
     }
 
     /// Returns the credentials that still work although a user who has left has seen their secrets,

@@ -1,4 +1,6 @@
 //! Findings: conditions that need an operator's attention.
+//!
+//! This is a package of its own so that a new code rebuilds neither the state nor Raft.
 
 mod codes;
 #[cfg(test)]
@@ -6,10 +8,10 @@ mod tests;
 
 use std::fmt;
 
+use hydrascale_machine::ReplicaId;
 use serde::{Deserialize, Serialize};
 
 pub use self::codes::FindingCode;
-use crate::ReplicaId;
 
 /// Urgency of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
