@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use hydrascale_net::tailnet_path::tailnet_url;
-use hydrascale_netmap::dns::DnsConfig;
-use hydrascale_netmap::{FeatureConfig, NetmapConfig};
+use hydrascale_netmap_config::{DnsConfig, FeatureConfig, NetmapConfig};
 use hydrascale_proto::state::v1::{TailnetEntry, TailnetProvider};
 use hydrascale_state::State;
 use ipnet::IpNet;

@@ -34,8 +34,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use hydrascale_netmap::dns::DnsConfig;
-use hydrascale_netmap::{FeatureConfig, NetmapConfig};
+use hydrascale_netmap_config::{DnsConfig, FeatureConfig, NetmapConfig};
 
 pub use self::additional::ServiceConfig;
 pub use self::address::parse_ascii_domain;

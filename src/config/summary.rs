@@ -5,8 +5,7 @@ mod audited;
 use std::time::Duration;
 
 use hydrascale_findings::{Finding, FindingCode};
-use hydrascale_netmap::FeatureConfig;
-use hydrascale_netmap::dns::DnsConfig;
+use hydrascale_netmap_config::{DnsConfig, FeatureConfig};
 use hydrascale_proto::state::v1::{ConfigFinding, ConfigSummary, KeyDigest};
 use hydrascale_state::settings::{FileSettings, Setting};
 use hydrascale_state::{MaxLifetimes, Settings};

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use axum::http::Uri;
 use hickory_proto::rr::Name;
-use hydrascale_netmap::dns::CHALLENGE_PREFIX;
+use hydrascale_netmap_config::CHALLENGE_PREFIX;
 use hydrascale_proto::state::v1::{AcmeChallengeType, AcmeSettings};
 use instant_acme::LetsEncrypt;
 

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
-use hydrascale_netmap::dns::{DnsConfig, DnsSettings, ExtraRecord};
-use hydrascale_netmap::rust_client_takes_resolver;
+use hydrascale_netmap_config::{DnsConfig, DnsSettings, ExtraRecord, rust_client_takes_resolver};
 use hydrascale_state::State;
 use hydrascale_types::tailcfg::{DnsRecord, needs_escape};
 

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use hydrascale_netmap::dns::ExtraRecord;
+use hydrascale_netmap_config::ExtraRecord;
 use hydrascale_state::{ALIAS, EXTRA_RECORDS_MAX, is_service_name};
 use hydrascale_types::tailcfg::{self, DecodeError, DnsRecord};
 

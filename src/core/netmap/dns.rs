@@ -1,10 +1,8 @@
 //! MagicDNS names and the DNS configuration in a netmap (`tailcfg.DNSConfig`).
 
 mod aliases;
-mod config;
 mod nextdns;
 mod profiles;
-mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -13,18 +11,14 @@ use ipnet::{Ipv4Net, Ipv6Net};
 
 pub(crate) use self::aliases::Aliases;
 pub use self::aliases::{alias_addresses, alias_value};
-pub use self::config::{DnsConfig, ExtraRecord};
 use self::nextdns::NextDns;
 pub use self::profiles::profiles_of;
 pub(crate) use self::profiles::regrouped_users;
-pub use self::settings::DnsSettings;
+pub use hydrascale_netmap_config::{CHALLENGE_PREFIX, DnsConfig, DnsSettings, ExtraRecord};
 use hydrascale_proto::state::v1::DnsProfile;
 use hydrascale_state::{ALIAS, Node, Service, Settings, State, normal_domain};
 use hydrascale_types::tailcfg::{self, CapMap, DnsRecord, Resolver};
 use hydrascale_types::{NodeId, Timestamp};
-
-/// Start of the name of an ACME DNS-01 challenge; the name of the certificate follows.
-pub const CHALLENGE_PREFIX: &str = "_acme-challenge.";
 
 /// IPv4 range whose reverse zones the clients serve themselves.
 const CGNAT: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(100, 64, 0, 0), 10);

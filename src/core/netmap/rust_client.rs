@@ -1,8 +1,8 @@
 //! Tailscale's Rust client, which refuses a whole message for one value that the Go client accepts.
 
 use std::fmt;
-use std::net::{IpAddr, SocketAddr};
 
+use hydrascale_netmap_config::rust_client_takes_resolver;
 use hydrascale_state::Node;
 use hydrascale_types::tailcfg::{DerpMap, needs_escape};
 use hydrascale_types::{NodeId, Timestamp};
@@ -37,13 +37,6 @@ impl fmt::Display for RefusedValue {
             }
         }
     }
-}
-
-/// Returns true if the Rust client accepts the address of a name server.
-pub fn rust_client_takes_resolver(address: &str) -> bool {
-    address.contains("://")
-        || address.parse::<IpAddr>().is_ok()
-        || address.parse::<SocketAddr>().is_ok()
 }
 
 impl NetmapInput {

@@ -1,8 +1,12 @@
 //! Configured name resolution.
 
 use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
 
 use serde::Serialize;
+
+/// Start of the name of an ACME DNS-01 challenge; the name of the certificate follows.
+pub const CHALLENGE_PREFIX: &str = "_acme-challenge.";
 
 /// Section `dns` of the configuration file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -38,4 +42,11 @@ pub struct ExtraRecord {
     pub kind: String,
     /// Address as text, or the target of an alias.
     pub value: String,
+}
+
+/// Returns true if Tailscale's Rust client accepts the address of a name server.
+pub fn rust_client_takes_resolver(address: &str) -> bool {
+    address.contains("://")
+        || address.parse::<IpAddr>().is_ok()
+        || address.parse::<SocketAddr>().is_ok()
 }

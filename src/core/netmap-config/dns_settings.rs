@@ -7,7 +7,7 @@ use std::iter::successors;
 use hydrascale_proto::state::v1::{DnsProfile, Nameserver, SplitDomain};
 use hydrascale_state::{State, normal_domain};
 
-use super::config::DnsConfig;
+use super::dns::DnsConfig;
 
 /// Values in effect of those fields of [`DnsConfig`] that the API can set.
 #[derive(Clone, Debug, PartialEq)]
@@ -70,7 +70,8 @@ impl DnsSettings {
     }
 
     /// Returns the settings of a node with these profiles, of which the first one takes precedence.
-    pub(crate) fn with_profiles(mut self, profiles: &[&DnsProfile]) -> Self {
+    #[must_use]
+    pub fn with_profiles(mut self, profiles: &[&DnsProfile]) -> Self {
         for profile in profiles.iter().rev() {
             if !profile.servers.is_empty() {
                 self.global.clone_from(&profile.servers);
