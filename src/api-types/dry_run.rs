@@ -1,6 +1,6 @@
 //! Dry runs: the effects that a write would have.
 
-use hydrascale_netmap::effects::Effects;
+use hydrascale_explain::effects::Effects;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;

@@ -1,6 +1,6 @@
 //! The policy, its earlier versions and its effects.
 
-use hydrascale_netmap::explain::Explanation;
+use hydrascale_explain::connection::Explanation;
 use hydrascale_policy::UnmatchedRule;
 use hydrascale_policy::explain::AccessList;
 use hydrascale_state::POLICY_BYTES_MAX;

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, ensure};
 use hydrascale_cluster::{Sandbox, attach_references};
+use hydrascale_explain::effects::Comparison;
 use hydrascale_kit::load::Figure;
 use hydrascale_machine::FEATURE_LEVELS;
-use hydrascale_netmap::effects::Comparison;
 use hydrascale_netmap::{NetmapConfig, NetmapInput};
 use hydrascale_policy::explain::{ReportQuery, access_report};
 use hydrascale_proto::state::v1::SetPolicy;

@@ -9,10 +9,10 @@ mod site;
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result, ensure};
+use hydrascale_explain::cases::{Case, End};
+use hydrascale_explain::connection::Answer;
 use hydrascale_kit::Context;
 use hydrascale_kit::program::is_tailscale_at_least;
-use hydrascale_netmap::explain::Answer;
-use hydrascale_netmap::testing::cases::{Case, End};
 use serde_json::json;
 
 use self::site::Site;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use hydrascale_api_types::Permission::Write;
 use hydrascale_api_types::dry_run::DryRun;
 use hydrascale_cluster::{Limit, Sandbox};
-use hydrascale_netmap::effects::{Comparison, Risk};
+use hydrascale_explain::effects::{Comparison, Risk};
 use hydrascale_netmap::{NetmapConfig, NetmapInput};
 use hydrascale_proto::state::v1::AuditRow;
 use hydrascale_state::rights::Area;

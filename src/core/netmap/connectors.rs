@@ -58,7 +58,7 @@ impl Connector {
 
 /// App connectors of one state. Cloning is cheap.
 #[derive(Clone, PartialEq)]
-pub(super) struct Connectors(imbl::OrdMap<NodeId, Connector>);
+pub struct Connectors(imbl::OrdMap<NodeId, Connector>);
 
 impl Connectors {
     pub(super) fn of(state: &State, engine: &Engine) -> Self {
@@ -87,11 +87,13 @@ impl Connectors {
         self.0.is_empty()
     }
 
-    pub(super) fn nodes(&self) -> impl Iterator<Item = NodeId> {
+    /// Returns the nodes that are app connectors.
+    pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
         self.0.keys().copied()
     }
 
-    pub(super) fn contains(&self, id: NodeId) -> bool {
+    /// Returns true if the node is an app connector.
+    pub fn contains(&self, id: NodeId) -> bool {
         self.0.contains_key(&id)
     }
 

@@ -21,7 +21,7 @@ const REPLICAS_MAX: usize = 5;
 /// replicas; an empty plan withdraws an earlier one.
 ///
 /// The first replica to answer wins, so all clients can get the same plan.
-pub(super) fn dial_plan(state: &State, config: &NetmapConfig) -> Option<ControlDialPlan> {
+pub fn dial_plan(state: &State, config: &NetmapConfig) -> Option<ControlDialPlan> {
     if !config.replicas_serve_server_url {
         return None;
     }

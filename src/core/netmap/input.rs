@@ -27,10 +27,13 @@ pub struct NetmapInput {
     /// Policy engine for the nodes of the state.
     pub engine: Arc<Engine>,
     routes: Arc<RouteTable>,
-    pub(super) connectors: Connectors,
+    /// App connectors of the tailnet.
+    pub connectors: Connectors,
     pub(super) aliases: Arc<Aliases>,
-    pub(super) services: Arc<ServiceRoutes>,
-    pub(super) locked_out: Arc<LockedOut>,
+    /// Hosts of the services.
+    pub services: Arc<ServiceRoutes>,
+    /// Nodes that Tailnet Lock excludes.
+    pub locked_out: Arc<LockedOut>,
 }
 
 impl std::fmt::Debug for NetmapInput {
@@ -133,16 +136,12 @@ impl NetmapInput {
 
     /// Returns the packet filter of a node, including the rules for DNS queries to an app connector
     /// and for the ingresses of Funnel.
-    pub(super) fn filter(&self, id: NodeId) -> Vec<FilterRule> {
+    pub fn filter(&self, id: NodeId) -> Vec<FilterRule> {
         self.complete_filter(id, self.engine.filter(id))
     }
 
     /// Turns the filter of the policy engine into that of the netmap.
-    pub(super) fn complete_filter(
-        &self,
-        id: NodeId,
-        mut filter: Vec<FilterRule>,
-    ) -> Vec<FilterRule> {
+    pub fn complete_filter(&self, id: NodeId, mut filter: Vec<FilterRule>) -> Vec<FilterRule> {
         if self.connectors.contains(id) {
             filter.extend(self.engine.query_rule(id));
         }
@@ -159,14 +158,14 @@ impl NetmapInput {
     }
 
     /// Returns the SSH policy that a node gets if it runs Tailscale SSH.
-    pub(super) fn ssh_server_policy(&self, id: NodeId) -> SshPolicy {
+    pub fn ssh_server_policy(&self, id: NodeId) -> SshPolicy {
         let mut policy = self.engine.ssh_policy(id);
         self.locked_out.exclude_from_ssh_policy(&mut policy);
         policy
     }
 
     /// Returns true if the node runs Tailscale SSH; only then does its client report host keys.
-    pub(super) fn runs_ssh(&self, id: NodeId) -> bool {
+    pub fn runs_ssh(&self, id: NodeId) -> bool {
         let node = self.state.node(id);
         node.is_some_and(|node| !node.hostinfo.ssh_host_keys.is_empty())
     }
@@ -174,7 +173,7 @@ impl NetmapInput {
     /// Returns the SSH policy of a node. Without an SSH server it allows nothing, because each change
     /// of it makes the client rebuild its netmap. A destination of a rule then gets one rule that
     /// matches no login: without any, `tailscale up --ssh` warns that the policy allows no access.
-    pub(super) fn ssh_policy(&self, id: NodeId) -> SshPolicy {
+    pub fn ssh_policy(&self, id: NodeId) -> SshPolicy {
         if self.runs_ssh(id) {
             return self.ssh_server_policy(id);
         }
@@ -183,17 +182,17 @@ impl NetmapInput {
     }
 
     /// Returns the subnet routes for which the node is primary in some region, sorted.
-    pub(super) fn primary(&self, id: NodeId) -> &[IpNet] {
+    pub fn primary(&self, id: NodeId) -> &[IpNet] {
         self.routes.primary(id)
     }
 
     /// Returns the routes that depend on the region of the viewer.
-    pub(super) fn regional(&self) -> &Arc<RegionalRoutes> {
+    pub fn regional(&self) -> &Arc<RegionalRoutes> {
         self.routes.regional()
     }
 
     /// Returns the routes that a viewer can use through a peer, including the addresses of services.
-    pub(super) fn routes(&self, viewer: NodeId, peer: NodeId) -> BTreeSet<IpNet> {
+    pub fn routes(&self, viewer: NodeId, peer: NodeId) -> BTreeSet<IpNet> {
         let mut routes = self.subnet_routes(viewer, peer);
         routes.extend(self.service_routes(viewer, peer));
         routes

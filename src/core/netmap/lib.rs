@@ -9,8 +9,6 @@ mod connectors;
 mod delta;
 mod dial_plan;
 pub mod dns;
-pub mod effects;
-pub mod explain;
 mod frame;
 mod full_map;
 mod funnel;
@@ -37,18 +35,19 @@ mod tests;
 
 pub use hydrascale_netmap_config::{FeatureConfig, NetmapConfig};
 
+pub use self::connectors::Connectors;
 pub use self::delta::{Audience, Delta, DeltaFrames, Group};
-pub use self::dial_plan::Alternatives;
+pub use self::dial_plan::{Alternatives, dial_plan};
 pub use self::frame::{Encoding, KeepAlive, encode, encode_removal};
 pub use self::full_map::{FullMapBuilder, Page};
 pub use self::funnel::FunnelProblem;
 pub use self::input::NetmapInput;
 pub use self::message_builder::rebuild_message;
-pub use self::node::{logout_message, unknown_node_message};
+pub use self::node::{NodeContext, logout_message, unknown_node_message};
 pub use self::plan::DeltaPlan;
 pub use self::profile::{owner, picture_url, user_profile};
 pub use self::rust_client::RefusedValue;
-pub use self::service_routes::Placement;
+pub use self::service_routes::{Placement, ServiceRoutes, is_ready};
 
 /// Name of the only chunk of the packet filter (`tailcfg.MapResponse.PacketFilters`).
 const BASE_FILTER: &str = "base";

@@ -33,15 +33,18 @@ const KEY_EXPIRY_MAX: Timestamp = Timestamp::from_unix_ms(7_258_118_400_000);
 
 /// Input from which the nodes of netmaps are built.
 #[derive(Clone, Copy)]
-pub(super) struct NodeContext<'a> {
-    pub(super) config: &'a NetmapConfig,
-    pub(super) input: &'a NetmapInput,
-    pub(super) now: Timestamp,
+pub struct NodeContext<'a> {
+    /// Settings of the netmaps.
+    pub config: &'a NetmapConfig,
+    /// State with its derived data.
+    pub input: &'a NetmapInput,
+    /// Time at which expiry is judged.
+    pub now: Timestamp,
 }
 
 impl NodeContext<'_> {
     /// Returns a node as sent to its peers; `routes` are those that the peers can use.
-    pub(super) fn peer(&self, node: &Node, routes: BTreeSet<IpNet>) -> tailcfg::Node {
+    pub fn peer(&self, node: &Node, routes: BTreeSet<IpNet>) -> tailcfg::Node {
         let mut cap_map = self.input.engine.peer_attributes(node.id);
         if !cap_map.is_empty() && routes.iter().all(|route| route.prefix_len() > 0) {
             cap_map.remove(SUGGEST_EXIT_NODE);
@@ -61,7 +64,7 @@ impl NodeContext<'_> {
     }
 
     /// Returns a node as sent to itself: with its machine key and capabilities.
-    pub(super) fn own(&self, node: &Node) -> tailcfg::Node {
+    pub fn own(&self, node: &Node) -> tailcfg::Node {
         // A standby router also gets its subnets: its client shows the missing ones as not approved.
         let subnets = self.input.state.carried_subnets(node);
         let routes = subnets.into_iter().chain(exit_routes(node)).collect();

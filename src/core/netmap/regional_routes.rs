@@ -10,7 +10,7 @@ use super::NetmapInput;
 
 impl NetmapInput {
     /// Returns the subnet routes and exit routes that a viewer can use through a peer.
-    pub(super) fn subnet_routes(&self, viewer: NodeId, peer: NodeId) -> BTreeSet<IpNet> {
+    pub fn subnet_routes(&self, viewer: NodeId, peer: NodeId) -> BTreeSet<IpNet> {
         let regional = self.regional();
         if !regional.has_router(peer) {
             return self.engine.routes(viewer, peer, self.primary(peer));

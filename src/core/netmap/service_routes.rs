@@ -31,7 +31,7 @@ pub struct Placement {
 
 /// Hosts that get traffic, for one state.
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct ServiceRoutes {
+pub struct ServiceRoutes {
     /// Services that have such hosts, by name.
     services: BTreeMap<String, RoutedService>,
     /// Names of the services by host, sorted.
@@ -91,18 +91,18 @@ impl ServiceRoutes {
     }
 
     /// Returns true if some viewers may be routed to this node for this service.
-    pub(super) fn serves(&self, id: NodeId, service: &Service) -> bool {
+    pub fn serves(&self, id: NodeId, service: &Service) -> bool {
         let names = self.by_host.get(&id);
         names.is_some_and(|names| names.binary_search(&service.name).is_ok())
     }
 
     /// Returns the number of services for which some viewers may be routed to this node.
-    pub(super) fn count_on(&self, id: NodeId) -> usize {
+    pub fn count_on(&self, id: NodeId) -> usize {
         self.by_host.get(&id).map_or(0, Vec::len)
     }
 
     /// Returns true if some viewers may be routed to this node.
-    pub(super) fn has_host(&self, id: NodeId) -> bool {
+    pub fn has_host(&self, id: NodeId) -> bool {
         self.by_host.contains_key(&id)
     }
 }
@@ -128,7 +128,7 @@ fn candidates(state: &State, service: &Service, hosts: &[NodeId]) -> Vec<Candida
 }
 
 /// Returns true if a host is not drained and serves all ports of a service.
-pub(super) fn is_ready(state: &State, service: &Service, host: NodeId) -> bool {
+pub fn is_ready(state: &State, service: &Service, host: NodeId) -> bool {
     let advertised = state.services().advertised(host, &service.name);
     advertised
         .is_some_and(|advertised| advertised.active && service.missing_port(advertised).is_none())
@@ -186,11 +186,7 @@ impl NetmapInput {
     }
 
     /// Returns the addresses of the services that a viewer reaches through a peer.
-    pub(super) fn service_routes(
-        &self,
-        viewer: NodeId,
-        peer: NodeId,
-    ) -> impl Iterator<Item = IpNet> {
+    pub fn service_routes(&self, viewer: NodeId, peer: NodeId) -> impl Iterator<Item = IpNet> {
         let names = self.services.by_host.get(&peer).into_iter().flatten();
         names
             .filter_map(move |name| self.routed_for(viewer, name))

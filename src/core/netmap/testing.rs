@@ -3,7 +3,6 @@
 #![allow(clippy::unwrap_used, clippy::new_without_default, reason = "fixtures of tests")]
 
 pub mod backend;
-pub mod cases;
 pub mod client;
 
 use std::ops::{Deref, DerefMut};

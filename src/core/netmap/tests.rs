@@ -9,7 +9,6 @@ mod connectors;
 mod convergence;
 mod dns_profiles;
 mod exit_nodes;
-mod explain;
 mod followed;
 mod funnel;
 mod locked_out;

@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use std::net::IpAddr;
 
 use hydrascale_cluster::Cluster;
-use hydrascale_netmap::effects::Comparison;
+use hydrascale_explain::effects::Comparison;
 use hydrascale_netmap::testing::client::Client;
 use hydrascale_policy::explain::Owners;
 use hydrascale_policy::inbound::{End, Flow};

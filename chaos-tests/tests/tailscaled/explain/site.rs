@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use hydrascale_explain::cases::{ADDRESSES, Case, Device, NODES, SERVICE, USERS};
+use hydrascale_explain::connection::{Answer, Explanation};
 use hydrascale_kit::clients::Tailscaled;
 use hydrascale_kit::network::netns::ip;
 use hydrascale_kit::program::Program;
 use hydrascale_kit::rest::Rest;
 use hydrascale_kit::tailnet::Tailnet;
 use hydrascale_kit::{Context, wait, web};
-use hydrascale_netmap::explain::{Answer, Explanation};
-use hydrascale_netmap::testing::cases::{ADDRESSES, Case, Device, NODES, SERVICE, USERS};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;

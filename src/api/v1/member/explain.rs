@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hydrascale_api_types::NoBody;
 use hydrascale_api_types::member::OwnExplanation;
-use hydrascale_netmap::explain::{OwnAnswer, explain_own};
+use hydrascale_explain::connection::{OwnAnswer, explain_own};
 use hydrascale_policy::explain::Question;
 
 use crate::blocking::run_blocking;

@@ -19,7 +19,7 @@ pub(super) async fn explain(call: Call, _: Path<0>, _: NoBody) -> ApiResult<Expl
     let config = call.streams().config();
     let now = call.now();
     // Evaluating all rules may take longer than other requests should wait.
-    let explain = move || hydrascale_netmap::explain::explain(&input, &config, &question, now);
+    let explain = move || hydrascale_explain::connection::explain(&input, &config, &question, now);
     let mut explanation = run_blocking(explain).await?.map_err(|error| refusal(&call, error))?;
     if !call.caller().rights().covers(Rights::read(Area::Posture)) {
         explanation.hide_posture_values();

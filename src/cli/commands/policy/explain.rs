@@ -6,7 +6,7 @@ use clap::Args;
 use hydrascale_api_types::member::EXPLAIN_OWN;
 use hydrascale_api_types::policy::{EXPLAIN_POLICY, ExplainResponse};
 use hydrascale_api_types::session::GET_SESSION;
-use hydrascale_netmap::explain::{Answer, EndReport, Explanation, Stage, Verdict};
+use hydrascale_explain::connection::{Answer, EndReport, Explanation, Stage, Verdict};
 use hydrascale_policy::explain::RuleReport;
 
 use crate::context::Context;

@@ -1,15 +1,12 @@
 //! Netmaps of the hosts and the users of a service.
 
 use hydrascale_policy::check;
-use hydrascale_policy::explain::Question;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_types::tailcfg::MapResponse;
 use hydrascale_types::{Meter, NodeId};
 use serde_json::json;
 
 use crate::Encoding;
-use crate::effects::Comparison;
-use crate::explain::explain;
 use crate::testing::{Netmaps, full_map};
 
 pub(super) const POLICY: &str = r#"{"tagOwners": {"tag:web": [], "tag:site": []},
@@ -140,7 +137,7 @@ fn a_move_to_another_host_makes_no_viewer_rebuild_its_netmap() {
 }
 
 #[test]
-fn tests_explanations_and_reviews_know_services() {
+fn policy_tests_know_services() {
     let mut net = tailnet();
     net.take_delta();
     let with_test =
@@ -161,22 +158,6 @@ fn tests_explanations_and_reviews_know_services() {
     let early = with_test(&json!({"src": "alice@", "accept": ["svc:web:80"]}));
     let warnings = check(&early.replace("svc:web", "svc:later"), &net.state);
     assert!(warnings.unwrap().to_string().contains("does not exist"));
-
-    for (src, dst, allowed) in [
-        ("4", "svc:web:80", 1),
-        ("4", by_address.as_str(), 1),
-        ("4", "svc:web:81", 0),
-        ("3", "svc:web:80", 0),
-    ] {
-        let question = Question::parse(src, dst, None).unwrap();
-        let explanation = explain(&net.netmap_input(), &net.config, &question, net.now);
-        assert_eq!(explanation.unwrap().allowed_pairs, allowed, "{src} to {dst}");
-    }
-    let before = net.netmap_input();
-    net.set_policy(&POLICY.replace("alice@", "bob@"));
-    net.take_delta();
-    let [gained, _] = Comparison::of(&before, &net.netmap_input(), &net.config, net.now).cited();
-    assert!(json!(gained).to_string().contains(ADDRESS));
 }
 
 #[test]

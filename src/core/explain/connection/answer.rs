@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::net::IpAddr;
 
+use hydrascale_netmap::NetmapInput;
 use hydrascale_policy::explain::{Endpoint, Finding, Truncated};
 use hydrascale_state::{Availability, State};
 
@@ -10,7 +11,6 @@ use super::delivery::reported_exit_node;
 use super::report::{Answer, EndReport, PairReport, RouterReport, Verdict};
 use super::steps::steps;
 use super::way::{Carrier, Offer, Way};
-use crate::NetmapInput;
 
 /// Systems whose clients use subnet routes by default (`ipn.Prefs.DefaultRouteAll`).
 const ACCEPT_ROUTES: [&str; 4] = ["android", "iOS", "macOS", "windows"];

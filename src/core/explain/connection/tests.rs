@@ -3,7 +3,9 @@
 mod generated;
 mod oracle;
 mod report;
+mod services;
 
+use hydrascale_netmap::testing::Netmaps;
 use hydrascale_policy::explain::Question;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_state::testing::{large_router, op};
@@ -11,9 +13,8 @@ use hydrascale_types::NodeId;
 use ipnet::IpNet;
 use serde_json::{Value, json};
 
-use crate::explain::{Answer, Explanation, Verdict, explain};
-use crate::testing::Netmaps;
-use crate::testing::cases::{ADDRESSES, Case};
+use crate::cases::{ADDRESSES, Case};
+use crate::connection::{Answer, Explanation, Verdict, explain};
 
 const SUBNET: &str = "10.20.0.0/16";
 const EXIT: &[&str] = &["0.0.0.0/0", "::/0"];

@@ -7,10 +7,10 @@ use hydrascale_state::{Node, Service, VIA_RANGE};
 use ipnet::IpNet;
 
 use super::{Subject, Walk};
-use crate::explain::delivery::{forwards, reported_exit_node};
-use crate::explain::remedy::Remedy;
-use crate::explain::report::Stage;
-use crate::explain::way::Offer;
+use crate::connection::delivery::{drops_forwarded, forwards, reported_exit_node, unserved_port};
+use crate::connection::remedy::Remedy;
+use crate::connection::report::Stage;
+use crate::connection::way::Offer;
 
 /// Text of a step, and the remedy if it is an obstacle.
 type Check = (String, Option<Remedy>);
@@ -34,7 +34,7 @@ impl Walk<'_> {
         };
         self.add(Stage::Route, router, text, remedy);
         if let Some(node) = router.node
-            && self.way.context.drops_forwarded(node, address)
+            && drops_forwarded(self.way.context, node, address)
         {
             let doubt = forwarding_doubt(node, address);
             let text = format!("{} reports that IP forwarding is off{doubt}", router.name);
@@ -117,7 +117,7 @@ impl Walk<'_> {
         let what = format!("the host {} of {service}", node.given_name);
         let advertised = context.input.state.services().advertised(node.id, &service);
         let required = advertised.and_then(|advertised| definition.missing_port(advertised));
-        let asked = || context.unserved_port(node, &service, self.way.connection);
+        let asked = || unserved_port(context, node, &service, self.way.connection);
         let port = required.map(str::to_owned).or_else(asked);
         let approve = |service| Remedy::ApproveHost { service };
         let (text, remedy) = match (context.input.engine.host_approval(definition, node), port) {

@@ -4,12 +4,14 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use hydrascale_netmap::NodeContext;
 use hydrascale_policy::explain::{Connection, Endpoint, Finding};
 use hydrascale_state::{Node, Service};
 use ipnet::IpNet;
 
-use super::delivery::{Hop, Packet, forwards, reported_exit_node};
-use crate::node::NodeContext;
+use super::delivery::{
+    Hop, Packet, delivers, forwards, next_hop, refuses_logins, reported_exit_node,
+};
 
 /// Maximum number of routes to a source whose routers are tried as the sender to another router or
 /// to a service. Each try reads a whole netmap.
@@ -91,7 +93,7 @@ impl<'a> Way<'a> {
         }
         if let Carrier::Own(node) = way.receiver {
             way.is_login_refused =
-                connection.is_ssh_port() && context.refuses_logins(node, &src.addresses);
+                connection.is_ssh_port() && refuses_logins(context, node, &src.addresses);
         }
         way.sort_offers(finding);
         let hop = way.send();
@@ -175,13 +177,13 @@ impl<'a> Way<'a> {
         let mut used = None;
         let mut has_tcp = false;
         for &dst in &self.dst.addresses {
-            let Some(hop) = self.context.next_hop(sender, dst, exit_node) else {
+            let Some(hop) = next_hop(self.context, sender, dst, exit_node) else {
                 continue;
             };
             let src = sources.iter().find(|src| src.is_ipv4() == dst.is_ipv4());
             let delivers = |connection: Connection| {
                 src.is_some_and(|&src| {
-                    self.context.delivers(sender, hop, Packet { src, dst, connection })
+                    delivers(self.context, sender, hop, Packet { src, dst, connection })
                 })
             };
             let arrives = !self.is_login_refused && delivers(connection);
@@ -317,16 +319,16 @@ fn primary_offer<'a>(
     let mut is_accepted = |sender: &Node| {
         let receiver = match receiver {
             Carrier::Own(node) => Some(node),
-            Carrier::Router(dst, _) => context.next_hop(sender, dst, None).map(|hop| hop.node),
+            Carrier::Router(dst, _) => next_hop(context, sender, dst, None).map(|hop| hop.node),
             Carrier::Host(service, _) => {
                 let mut addresses = service.addresses.iter();
-                addresses.find_map(|dst| context.next_hop(sender, *dst, None)).map(|hop| hop.node)
+                addresses.find_map(|dst| next_hop(context, sender, *dst, None)).map(|hop| hop.node)
             }
         };
         let back = receiver.and_then(|node| {
             *way_back
                 .entry(node.id)
-                .or_insert_with(|| context.next_hop(node, address, None).map(|hop| hop.node.id))
+                .or_insert_with(|| next_hop(context, node, address, None).map(|hop| hop.node.id))
         });
         back == Some(sender.id)
     };

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use hydrascale_netmap::NetmapInput;
 use hydrascale_policy::{Autogroup, Selector, Widening};
 use hydrascale_state::rights::Area;
 use hydrascale_state::settings::Setting;
 use hydrascale_types::{Meter, format_duration};
 
 use super::reader::Reader;
-use crate::NetmapInput;
 
 /// Shortest lifetime of node keys that is unlikely to be a mistake.
 const ROUTINE_EXPIRY_MIN: Duration = Duration::from_hours(1);

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use hydrascale_netmap::testing::Netmaps;
 use serde_json::json;
 
 use super::oracle::Clients;
-use crate::explain::{Answer, Stage, Step};
-use crate::testing::Netmaps;
-use crate::testing::cases::{ADDRESSES, Case, End, NODES};
+use crate::cases::{ADDRESSES, Case, End, NODES};
+use crate::connection::{Answer, Stage, Step};
 
 const CASES: u64 = 600;
 

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use ipnet::IpNet;
 use serde_json::{Value, json};
 
-use crate::explain::{Answer, Remedy, Step};
+use crate::connection::{Answer, Remedy, Step};
 
 /// Names of the nodes; their ids count from 1. The first two belong to the [`USERS`] unless they
 /// are tagged.

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use hydrascale_netmap::NodeContext;
+use hydrascale_netmap::dns::{DnsSettings, extra_records, node_by_name, service_by_name};
 use hydrascale_policy::explain::{Endpoint, ExplainErrorReason, Rulebook};
 use hydrascale_state::{AliasTarget, normal_domain};
-
-use crate::dns::{DnsSettings, extra_records, node_by_name, service_by_name};
-use crate::node::NodeContext;
 
 /// Returns the ends that a name stands for; at least one.
 pub(super) fn resolve(

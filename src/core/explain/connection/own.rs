@@ -3,6 +3,7 @@
 
 use std::net::IpAddr;
 
+use hydrascale_netmap::{NetmapConfig, NetmapInput, NodeContext};
 use hydrascale_policy::explain::{Question, Rulebook};
 use hydrascale_state::Node;
 use hydrascale_types::Timestamp;
@@ -13,8 +14,6 @@ use super::report::Step;
 use super::request::opening_group;
 use super::steps::steps;
 use super::way::{Carrier, Way};
-use crate::node::NodeContext;
-use crate::{NetmapConfig, NetmapInput};
 
 /// Answer for the owner of the source.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use hydrascale_netmap::{NodeContext, dial_plan, owner, user_profile};
 use hydrascale_state::rights::Area;
 use hydrascale_state::{Node, exit_routes};
 use hydrascale_types::{Meter, NodeId, tailcfg};
@@ -10,9 +11,6 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::cohorts::Cohorts;
-use crate::dial_plan::dial_plan;
-use crate::node::NodeContext;
-use crate::profile::{owner, user_profile};
 
 /// Steps that it takes to record one part for one node.
 const NODE_STEPS: usize = 16;

@@ -20,6 +20,8 @@ mod view;
 
 use std::collections::BTreeSet;
 
+use hydrascale_netmap::dns::DnsSettings;
+use hydrascale_netmap::{NetmapConfig, NetmapInput, NodeContext};
 use hydrascale_policy::explain::AccessList;
 use hydrascale_policy::inbound::Flow;
 use hydrascale_state::Authority;
@@ -39,9 +41,6 @@ pub use self::types::{
     AccessChange, Effects, Ends, HostChange, Listing, NetmapChange, NodeEffect, Potential, Risk,
 };
 use self::view::View;
-use crate::dns::DnsSettings;
-use crate::node::NodeContext;
-use crate::{NetmapConfig, NetmapInput};
 
 /// Maximum work of a comparison, in steps of about 10 ns.
 const STEPS_MAX: u64 = 200_000_000;

@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use hydrascale_policy::explain::{FailedCondition, Finding};
 use hydrascale_state::Node;
 
+use super::delivery::next_hop;
 use super::remedy::{Problem, Remedy};
 use super::report::{Stage, Step};
 use super::way::{Carrier, Way};
@@ -248,7 +249,7 @@ impl Walk<'_> {
         }
         let name = receiver.name;
         if let (Carrier::Router(address, _), Some(node)) = (self.way.sender, receiver.node)
-            && self.way.context.next_hop(node, address, None).is_none()
+            && next_hop(self.way.context, node, address, None).is_none()
         {
             let text = format!("{name} cannot reply because it has no route to {address}");
             return self.add(Stage::Route, receiver, text, Some(Remedy::AddReverseRule));

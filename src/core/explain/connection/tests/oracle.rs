@@ -3,13 +3,13 @@
 
 use std::net::IpAddr;
 
+use hydrascale_netmap::Encoding;
+use hydrascale_netmap::testing::{Netmaps, full_map};
 use hydrascale_types::NodeId;
 use hydrascale_types::tailcfg::{FilterRule, MapResponse, Node};
 use ipnet::IpNet;
 
-use crate::Encoding;
-use crate::testing::cases::{Case, Device};
-use crate::testing::{Netmaps, full_map};
+use crate::cases::{Case, Device};
 
 /// The clients of a case that run and are logged in.
 pub(super) struct Clients(Vec<Client>);

@@ -16,8 +16,11 @@ mod remedy;
 mod report;
 mod request;
 mod steps;
+#[cfg(test)]
+mod tests;
 mod way;
 
+use hydrascale_netmap::{NetmapConfig, NetmapInput, NodeContext};
 use hydrascale_policy::explain::{
     Endpoint, ExplainError, ExplainErrorReason, Part, Question, Rulebook,
 };
@@ -29,8 +32,6 @@ pub use self::report::{
     Answer, EndReport, Explanation, PairReport, RouterReport, Stage, Step, Verdict,
 };
 use self::way::Way;
-use crate::node::NodeContext;
-use crate::{NetmapConfig, NetmapInput};
 
 /// Maximum number of pairs that are evaluated.
 const PAIRS_MAX: usize = 256;

@@ -1,5 +1,6 @@
 //! The state of a case, and the answer to its question.
 
+use hydrascale_netmap::testing::Netmaps;
 use hydrascale_policy::attribute_updates;
 use hydrascale_policy::explain::{ExplainErrorReason, Question};
 use hydrascale_proto::state::v1 as pb;
@@ -9,8 +10,7 @@ use hydrascale_types::NodeId;
 use serde_json::{Value, json};
 
 use super::{Case, Device, NODES, SERVICE, USERS};
-use crate::explain::{Answer, explain};
-use crate::testing::Netmaps;
+use crate::connection::{Answer, explain};
 
 impl Case {
     /// Creates the tailnet.

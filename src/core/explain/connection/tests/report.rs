@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use hydrascale_netmap::testing::Netmaps;
 use hydrascale_policy::explain::{ReportQuery, ReportRow, Tenure, access_report};
 use hydrascale_state::testing::op;
 use hydrascale_state::{Node, exit_routes};
 use serde_json::json;
 
 use super::oracle::matches;
-use crate::testing::Netmaps;
-use crate::testing::cases::{ADDRESSES, Case, SERVICE};
+use crate::cases::{ADDRESSES, Case, SERVICE};
 
 const CASES: u64 = 200;
 const CONNECTIONS: [(&str, u16); 3] = [("tcp", 80), ("tcp", 81), ("udp", 80)];

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::NetmapInput;
+use hydrascale_netmap::NetmapInput;
 
 /// Sources, destinations and users of a rule, as written.
 type Sessions<'a> = ([Vec<&'a str>; 2], &'a [String]);

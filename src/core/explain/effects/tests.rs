@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use hydrascale_netmap::testing::config;
 use hydrascale_proto::state::v1::caller::Credential;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
@@ -12,7 +13,6 @@ use hydrascale_state::testing::{Tailnet, done_id, op};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::testing::config;
 
 const LAPTOP: NodeId = NodeId(1);
 const DESK: NodeId = NodeId(3);

@@ -4,15 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::IpAddr;
 
+use hydrascale_netmap::dns::{DnsSettings, extra_records};
+use hydrascale_netmap::{NetmapConfig, is_ready};
 use hydrascale_state::rights::Area;
 use hydrascale_state::{AliasTarget, State};
 use hydrascale_types::{Meter, NodeId};
 use ipnet::IpNet;
 
 use super::side::Side;
-use crate::NetmapConfig;
-use crate::dns::{DnsSettings, extra_records};
-use crate::service_routes::is_ready;
 
 /// Steps that it takes to record one host of one subject.
 const HOST_STEPS: usize = 16;

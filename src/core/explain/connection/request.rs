@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
+use hydrascale_netmap::NodeContext;
 use hydrascale_policy::explain::{Finding, Rulebook};
 use hydrascale_state::{Change, Node};
 
 use super::way::Way;
-use crate::node::NodeContext;
 
 /// Returns a group that the owner of `source` may request, and with which `is_open` becomes true.
 pub(super) fn opening_group(

@@ -4,14 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use hydrascale_netmap::dns::profiles_of;
+use hydrascale_netmap::{NetmapInput, NodeContext};
 use hydrascale_policy::StandIn;
 use hydrascale_policy::inbound::{Inbound, InboundReader};
 use hydrascale_types::{Meter, NodeId, UserId};
 use ipnet::IpNet;
-
-use crate::NetmapInput;
-use crate::dns::profiles_of;
-use crate::node::NodeContext;
 
 /// Steps that it takes to test one rule, router or route for a node.
 const TEST_STEPS: usize = 8;
