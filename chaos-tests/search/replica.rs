@@ -78,7 +78,7 @@ impl Fixture {
 
 /// Runs `work` on one thread whose clock advances only while it is idle.
 fn block_on<T>(work: impl Future<Output = T>) -> T {
-    hydrascale_net::blocking::simulate(|| Duration::from_millis(1));
+    hydrascale_runtime::blocking::simulate(|| Duration::from_millis(1));
     let runtime = Builder::new_current_thread().enable_all().start_paused(true).build();
     runtime.expect("the runtime starts").block_on(work)
 }

@@ -29,9 +29,9 @@ use std::collections::BTreeSet;
 use std::thread;
 use std::time::Duration;
 
-use hydrascale_net::blocking;
 use hydrascale_net::clock::block_on_paused;
 use hydrascale_planted::{Bug, plant};
+use hydrascale_runtime::blocking;
 
 use self::accounts::Accounts;
 use self::dice::Dice;

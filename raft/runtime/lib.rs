@@ -1,7 +1,11 @@
-//! What the tasks of a replica share without depending on Raft: timers that expire together, rate
-//! limits, and the text of an error for a log line.
+//! How the tasks of a replica run: threads and each tailnet's share of them, timers that expire
+//! together, and rate limits. It knows neither Raft nor the network.
 
+pub mod blocking;
+pub mod cpu_share;
+pub mod pool;
 pub mod rate;
+pub mod tasks;
 pub mod timers;
 
 use std::error::Error;

@@ -1,6 +1,6 @@
 //! Work that takes too long for the threads that serve requests.
 
-use hydrascale_net::blocking::spawn_blocking;
+use hydrascale_runtime::blocking::spawn_blocking;
 
 use super::error::{ApiError, ErrorKind};
 use super::limits::Admission;

@@ -6,7 +6,7 @@ use std::io::{self, BufRead, IsTerminal as _, Read as _, Write};
 
 use anyhow::{Context as _, bail};
 use hydrascale_config::OutputForm;
-use hydrascale_net::terminal::escape;
+use hydrascale_types::terminal::escape;
 use serde::Serialize;
 use serde_json::ser::PrettyFormatter;
 

@@ -2,7 +2,7 @@
 
 use comfy_table::presets::NOTHING;
 use comfy_table::{Color, ColumnConstraint, ContentArrangement, ContentLineStyle, Width};
-use hydrascale_net::terminal::escape;
+use hydrascale_types::terminal::escape;
 
 use crate::time::is_formatted;
 

@@ -5,14 +5,14 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hydrascale_findings::Finding;
-use hydrascale_net::cpu_share::CpuShare;
 use hydrascale_net::reloadable::Reloadable;
-use hydrascale_net::tasks::Tasks;
 use hydrascale_netmap::Alternatives;
 use hydrascale_policy::ParsedPolicy;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::{Outage, Scope, Status};
+use hydrascale_runtime::cpu_share::CpuShare;
+use hydrascale_runtime::tasks::Tasks;
 use hydrascale_state::{MapStreamNo, State};
 use hydrascale_types::{NodeId, ReplicaId, Timestamp};
 use tokio::sync::{Semaphore, broadcast, mpsc};

@@ -3,9 +3,9 @@
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use hydrascale_net::cpu_share::CPU_PAUSES;
 use hydrascale_net::metrics::{CounterBy, family_with};
 use hydrascale_net::resolver::DELAYED_LOOKUPS;
+use hydrascale_runtime::cpu_share::CPU_PAUSES;
 use hydrascale_state::{is_restore_too_large, is_storage_full, is_tailnet_names_full};
 use prometheus_client::encoding::EncodeLabelValue;
 use prometheus_client::metrics::counter::Counter;

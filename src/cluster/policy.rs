@@ -1,9 +1,9 @@
 //! Parsed form of the policy in force, shared by all callers.
 
-use hydrascale_net::cpu_share::CpuShare;
 use hydrascale_policy::{Owner, ParsedPolicy, references};
 use hydrascale_proto::state::v1::{AddressPools, PolicyReferences, SetPolicy};
 use hydrascale_raft::COMMAND_BYTES_MAX;
+use hydrascale_runtime::cpu_share::CpuShare;
 use hydrascale_state::State;
 use prost::Message;
 use tokio::sync::Mutex;

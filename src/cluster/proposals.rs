@@ -13,10 +13,10 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_net::tasks::joined;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::COMMAND_BYTES_MAX;
+use hydrascale_runtime::tasks::joined;
 use hydrascale_state::{Queue, required_level};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::task::JoinSet;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use hydrascale_net::cpu_share::CpuShare;
+use hydrascale_runtime::cpu_share::CpuShare;
 use hydrascale_state::{Change, State};
 use tokio::sync::{broadcast, watch};
 

@@ -13,8 +13,8 @@ use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use data_encoding::BASE64URL_NOPAD;
-use hydrascale_net::page::Page;
 use hydrascale_net::reloadable::Reloadable;
+use hydrascale_pages::Page;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 

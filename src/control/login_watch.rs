@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hydrascale_cluster::{Applied, AppliedChange, Cluster};
-use hydrascale_net::tasks::Tasks;
+use hydrascale_runtime::tasks::Tasks;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::sync::broadcast::Receiver;

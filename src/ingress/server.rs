@@ -9,7 +9,7 @@ use axum::Router;
 use axum::http::{StatusCode, header};
 use axum::routing::get;
 use hydrascale_net::reloadable::Reloadable;
-use hydrascale_net::tasks::Tasks;
+use hydrascale_runtime::tasks::Tasks;
 use prometheus_client::encoding::text;
 use prometheus_client::registry::Registry;
 use tokio::net::TcpListener;

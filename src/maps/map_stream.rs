@@ -65,7 +65,7 @@ use crate::c2n::{C2n, LocalProber};
 use hydrascale_cluster::Cluster;
 use hydrascale_net::clock::Clock;
 use hydrascale_net::reloadable::Reloadable;
-use hydrascale_net::tasks::Tasks;
+use hydrascale_runtime::tasks::Tasks;
 
 /// All map streams of this replica. Cloning is cheap.
 #[derive(Clone)]

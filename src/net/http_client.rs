@@ -13,6 +13,7 @@ use std::future;
 
 use bytes::Bytes;
 use http_body_util::Full;
+use hydrascale_runtime::tasks::joined;
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper::header::{ACCEPT, AUTHORIZATION, HOST, HeaderValue, USER_AGENT};
@@ -28,7 +29,6 @@ pub use self::connector::{ConnectError, Connector, Stream, Transport};
 pub use self::proxies::Proxies;
 pub use self::tls::{TlsError, tls_config};
 use crate::resolver::Resolver;
-use crate::tasks::joined;
 
 const AGENT: &str = "hydrascale";
 

@@ -1,19 +1,15 @@
 //! Building blocks that all listeners and clients share: accepting connections, TLS, HTTP/2,
-//! WebSocket, web pages, the clock and background tasks.
+//! WebSocket, metrics and the clock.
 
 pub mod acceptor;
-pub mod blocking;
 pub mod certificate;
 pub mod client_address;
 pub mod clock;
-pub mod cpu_share;
 pub mod dispatch;
 pub mod http2;
 pub mod http_client;
 pub mod keep_alive;
 pub mod metrics;
-pub mod page;
-mod pool;
 pub mod proxy_protocol;
 pub mod queue;
 pub mod reloadable;
@@ -21,8 +17,6 @@ pub mod resolver;
 pub mod retry_after;
 pub mod socket;
 pub mod tailnet_path;
-pub mod tasks;
-pub mod terminal;
 pub mod unverified_tls;
 pub mod version;
 pub mod websocket;

@@ -8,10 +8,9 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 
+use hydrascale_runtime::pool::Pool;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use tokio::sync::Semaphore;
-
-use crate::pool::Pool;
 
 /// Maximum number of running lookups of a resolver: enough that a few silent names delay no others.
 /// Further ones wait until their requests time out.

@@ -19,8 +19,8 @@ use hydrascale_cluster::{
 };
 use hydrascale_config::{Config, ServerUrl};
 use hydrascale_doctor::{ask_url, resolve_url};
-use hydrascale_net::blocking::spawn_blocking;
 use hydrascale_raft::{Replica, ask_introduction};
+use hydrascale_runtime::blocking::spawn_blocking;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 

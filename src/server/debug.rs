@@ -24,10 +24,10 @@ use axum::routing::{any, get};
 use hydrascale_cluster::Cluster;
 use hydrascale_config::Config;
 use hydrascale_maps::map_stream::MapStreams;
-use hydrascale_net::blocking::spawn_blocking;
-use hydrascale_net::page::Page;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_net::retry_after::retry_after;
+use hydrascale_pages::Page;
+use hydrascale_runtime::blocking::spawn_blocking;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 

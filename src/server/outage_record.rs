@@ -11,8 +11,8 @@ use std::io;
 use std::time::Duration;
 
 use hydrascale_cluster::Cluster;
-use hydrascale_net::blocking::spawn_blocking;
 use hydrascale_raft::Replica;
+use hydrascale_runtime::blocking::spawn_blocking;
 use hydrascale_runtime::chain;
 use hydrascale_runtime::timers::next_tick;
 use tokio::task::JoinSet;

@@ -6,8 +6,8 @@ use hydrascale_cluster::Cluster;
 use hydrascale_config::{Config, ConfigErrors};
 use hydrascale_net::certificate::CertificateError;
 use hydrascale_net::reloadable::Reloadable;
-use hydrascale_net::tasks::joined;
 use hydrascale_runtime::chain;
+use hydrascale_runtime::tasks::joined;
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use hydrascale_cluster::{AnnouncementRefused, Cluster, Machine};
 use hydrascale_config::Config;
-use hydrascale_net::tasks::Tasks;
 use hydrascale_raft::{Keyring, Replica, UnsealError};
 use hydrascale_relay::derp::RelayServer;
 use hydrascale_relay::stun::StunServer;
+use hydrascale_runtime::tasks::Tasks;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
 use tokio_util::sync::{CancellationToken, DropGuard};

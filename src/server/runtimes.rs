@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use hydrascale_net::blocking::processors;
+use hydrascale_runtime::blocking::processors;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::spawn_blocking;
 

@@ -57,7 +57,7 @@ pub(super) fn begin(seed: u64) {
     entropy::fix(mix(seed, 1));
     RANDOM.set(mix(seed, 2));
     simulation::enter(&World);
-    hydrascale_net::blocking::simulate(|| Duration::from_micros(random(0..3_000)));
+    hydrascale_runtime::blocking::simulate(|| Duration::from_micros(random(0..3_000)));
 }
 
 /// Returns the simulated time since the start.

@@ -12,10 +12,10 @@ use std::time::Duration;
 
 use hydrascale_generator::{empty_ops, inner, name};
 use hydrascale_machine::FEATURE_LEVELS;
-use hydrascale_net::blocking;
 use hydrascale_net::clock::block_on_paused;
 use hydrascale_planted::{Bug, plant};
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_runtime::blocking;
 use hydrascale_state::{Undoable, is_cluster_command};
 use rand::Rng;
 use rand::seq::SliceRandom;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::body::{Body, to_bytes};
 use axum::http::{Request, StatusCode, header};
-use hydrascale_net::tasks::joined;
+use hydrascale_runtime::tasks::joined;
 use hydrascale_state::State;
 use hydrascale_state::secret::{SecretKind, SecretText};
 use hydrascale_types::tailcfg::CURRENT_CAPVER;

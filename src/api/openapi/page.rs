@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_net::page::Page;
+use hydrascale_pages::Page;
 use serde_json::Value;
 
 use super::operation::ERRORS;

@@ -1,11 +1,11 @@
 //! Turns a batch into log entries, and their outcomes into one result for each proposer.
 
 use bytes::Bytes;
-use hydrascale_net::cpu_share::Account;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::outcome;
 use hydrascale_raft::FEATURE_LEVELS;
+use hydrascale_runtime::cpu_share::Account;
 use hydrascale_state::{
     Queue, decode_outcome, is_entry_full, is_operation_too_large, required_level,
 };

@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use hydrascale_net::cpu_share::Account;
 use hydrascale_proto::state::v1::Command;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_runtime::cpu_share::Account;
 use hydrascale_state::Queue;
 
 use super::transfer::TransferShare;

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use hydrascale_net::blocking::spawn_blocking;
+use hydrascale_runtime::blocking::spawn_blocking;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::task::JoinError;
 use tokio::time::{Instant, sleep_until};

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use hydrascale_net::terminal::escape;
+use hydrascale_types::terminal::escape;
 use tracing_subscriber::fmt::MakeWriter;
 
 /// Escape sequences that the subscriber writes. None can hide text.

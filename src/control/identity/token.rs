@@ -3,9 +3,9 @@
 use std::net::IpAddr;
 
 use h2::RecvStream;
-use hydrascale_net::blocking::spawn_blocking;
 use hydrascale_netmap::dns::node_name;
 use hydrascale_netmap::user_profile;
+use hydrascale_runtime::blocking::spawn_blocking;
 use hydrascale_state::{Node, State};
 use hydrascale_types::NodeKey;
 use serde::Deserialize;

@@ -9,7 +9,7 @@ use std::time::Duration;
 use hydrascale_budget::Source;
 use hydrascale_net::acceptor::Connection;
 use hydrascale_net::client_address::ClientAddress;
-use hydrascale_net::cpu_share::was_contended;
+use hydrascale_runtime::cpu_share::was_contended;
 use hydrascale_runtime::rate::TokenBucket;
 use parking_lot::Mutex;
 use tokio::time::Instant;

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use hydrascale_net::blocking::processors;
 use hydrascale_net::queue::Queue;
+use hydrascale_runtime::blocking::processors;
 use tokio::task::yield_now;
 use tokio_rustls::rustls::server::Acceptor;
 

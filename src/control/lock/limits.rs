@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::http::StatusCode;
-use hydrascale_net::blocking::spawn_blocking;
+use hydrascale_runtime::blocking::spawn_blocking;
 use hydrascale_runtime::rate::{KeyedRateLimiter, Rate};
 use hydrascale_types::NodeId;
 use tokio::sync::Semaphore;

@@ -4,8 +4,8 @@ use askama::filters;
 use axum::extract::{Path, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use hydrascale_net::page::Page;
 use hydrascale_net::tailnet_path::split_tailnet_url;
+use hydrascale_pages::Page;
 use hydrascale_state::secret::AuthId;
 use uuid::Uuid;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use axum::http::{Method, StatusCode};
 use bytes::Bytes;
 use hydrascale_maps::map_stream::{FrameSink, MapKind, SinkError, StreamRequest};
-use hydrascale_net::blocking;
+use hydrascale_runtime::blocking;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::sleep;

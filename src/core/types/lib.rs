@@ -10,6 +10,7 @@ mod meter;
 pub mod relay_field;
 mod release;
 pub mod tailcfg;
+pub mod terminal;
 pub mod yaml;
 
 pub use hydrascale_machine::{ReplicaId, ReplicaNames, Timestamp, TimestampParseError};

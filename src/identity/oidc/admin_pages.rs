@@ -3,8 +3,8 @@
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use data_encoding::BASE64URL_NOPAD;
-use hydrascale_net::page::{Form, Page};
 use hydrascale_net::tailnet_path::split_tailnet_url;
+use hydrascale_pages::{Form, Page};
 use hydrascale_proto::state::v1::Caller;
 use hydrascale_proto::state::v1::caller::Credential;
 use hydrascale_proto::state::v1::command::Op;

@@ -3,7 +3,7 @@
 use axum::http::header;
 use axum::response::{IntoResponse, Redirect, Response};
 use data_encoding::BASE64URL_NOPAD;
-use hydrascale_net::page::Page;
+use hydrascale_pages::Page;
 use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::{State, User};
 use openidconnect::url::form_urlencoded::byte_serialize;

@@ -1,7 +1,7 @@
 //! Last step of a sign-in: the user sees the request and the account, and decides.
 
 use axum::response::{IntoResponse, Response};
-use hydrascale_net::page::{Form, Page};
+use hydrascale_pages::{Form, Page};
 use hydrascale_proto::state::v1::FinishSignIn;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::State;

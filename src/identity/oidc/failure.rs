@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use axum::http::StatusCode;
 use hydrascale_cluster::{ProposeError, ReadError};
-use hydrascale_net::page::Page;
+use hydrascale_pages::Page;
 use hydrascale_proto::state::v1::RefusalCode;
 
 /// Last sentence of the advice on every page.

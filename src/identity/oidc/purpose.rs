@@ -1,7 +1,7 @@
 //! Purposes of a sign-in, with everything in which they differ.
 
 use hydrascale_cluster::Cluster;
-use hydrascale_net::page::Page;
+use hydrascale_pages::Page;
 use hydrascale_policy::Owner;
 use hydrascale_proto::state::v1::finish_sign_in::Decision;
 use hydrascale_proto::state::v1::{

@@ -7,7 +7,7 @@ use axum::response::{IntoResponse, Redirect, Response};
 use bytes::Bytes;
 use data_encoding::BASE64URL_NOPAD;
 use hydrascale_net::client_address::ClientAddress;
-use hydrascale_net::page::Page;
+use hydrascale_pages::Page;
 use hydrascale_proto::state::v1::StartSignIn;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::{SIGN_IN_LIFE, User};

@@ -13,7 +13,7 @@ use axum::response::{IntoResponse, Response};
 use data_encoding::HEXLOWER;
 use hydrascale_api_types::oidc::TestReport;
 use hydrascale_config::ProviderConfig;
-use hydrascale_net::page::Page;
+use hydrascale_pages::Page;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{StartSignIn, StoredProviderRow, SyncUser};
 use hydrascale_state::{State, TEST_SIGN_IN_ACCOUNT, User};

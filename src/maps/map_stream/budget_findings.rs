@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use hydrascale_findings::{Finding, FindingCode};
-use hydrascale_net::cpu_share::CpuShare;
-use hydrascale_net::tasks::joined;
 use hydrascale_netmap::NetmapInput;
+use hydrascale_runtime::cpu_share::CpuShare;
+use hydrascale_runtime::tasks::joined;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 

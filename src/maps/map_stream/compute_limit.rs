@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::Arc;
 
-use hydrascale_net::blocking::processors;
-use hydrascale_net::cpu_share::CpuShare;
-use hydrascale_net::tasks::joined;
+use hydrascale_runtime::blocking::processors;
+use hydrascale_runtime::cpu_share::CpuShare;
+use hydrascale_runtime::tasks::joined;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 

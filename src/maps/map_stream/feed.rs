@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_cluster::{Applied, AppliedChange, Cluster};
-use hydrascale_net::cpu_share::CpuShare;
 use hydrascale_net::reloadable::Reloadable;
-use hydrascale_net::tasks::joined;
 use hydrascale_netmap::{Delta, NetmapConfig, NetmapInput};
+use hydrascale_runtime::cpu_share::CpuShare;
+use hydrascale_runtime::tasks::joined;
 use hydrascale_runtime::timers::{coarse_deadline, next_tick};
 use hydrascale_state::{Change, LocalHealth, PathReport, State};
 use hydrascale_types::{NodeId, Timestamp};

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hydrascale_net::cpu_share::CpuShare;
 use hydrascale_net::queue::Queue;
 use hydrascale_netmap::{Encoding, FullMapBuilder, NetmapConfig, NetmapInput, Page};
+use hydrascale_runtime::cpu_share::CpuShare;
 use hydrascale_state::Node;
 use hydrascale_types::tailcfg::MapResponse;
 use hydrascale_types::{NodeId, Timestamp};

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_cluster::{Cluster, ProposeError};
-use hydrascale_net::tasks::joined;
+use hydrascale_runtime::tasks::joined;
 use hydrascale_runtime::timers::ticks;
 use hydrascale_state::{MapStream, MapStreamNo, State};
 use hydrascale_types::{NodeId, ReplicaId};

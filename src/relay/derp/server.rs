@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_net::tasks::{Tasks, joined};
+use hydrascale_runtime::tasks::{Tasks, joined};
 use hydrascale_types::Timestamp;
 use tokio::task::JoinSet;
 use tokio::time::{interval, sleep, timeout};

@@ -7,7 +7,7 @@ use futures::future::join_all;
 use hydrascale_backups::{Location, Name, report_foreign_backups};
 use hydrascale_cluster::Cluster;
 use hydrascale_config::{BackupConfig, Config};
-use hydrascale_net::blocking::spawn_blocking;
+use hydrascale_runtime::blocking::spawn_blocking;
 use tokio::time::timeout;
 
 /// Longest delay of the start of an empty replica by a location that does not respond.

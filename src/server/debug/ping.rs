@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use hydrascale_cluster::Cluster;
 use hydrascale_maps::c2n::ECHO;
 use hydrascale_maps::map_stream::MapStreams;
-use hydrascale_net::page::{Form, Page};
+use hydrascale_pages::{Form, Page};
 use tokio::time::{Instant, timeout};
 
 use super::view::Selection;

@@ -11,8 +11,8 @@ use hydrascale_net::certificate::{
 };
 use hydrascale_net::clock::now;
 use hydrascale_net::reloadable::Reloadable;
-use hydrascale_net::tasks::joined;
 use hydrascale_runtime::chain;
+use hydrascale_runtime::tasks::joined;
 use hydrascale_runtime::timers::ticks;
 use hydrascale_types::Timestamp;
 use rustls::ServerConfig;

@@ -8,7 +8,7 @@ use axum::extract::Query;
 use axum::http::StatusCode;
 use axum::{Router, routing};
 use hydrascale_config::Environment;
-use hydrascale_net::page::Page;
+use hydrascale_pages::Page;
 use openidconnect::PkceCodeChallenge;
 use serde::Deserialize;
 use tokio::net::TcpListener;

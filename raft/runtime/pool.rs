@@ -13,10 +13,11 @@ thread_local! {
 }
 
 /// Threads that start on demand, and stop when they are idle. A pool must be a static.
-pub(crate) struct Pool(Runtime);
+pub struct Pool(Runtime);
 
 impl Pool {
-    pub(crate) fn new(name: &str) -> Self {
+    /// Creates a pool whose threads have this name.
+    pub fn new(name: &str) -> Self {
         Self::build(name, || ())
     }
 
@@ -34,7 +35,8 @@ impl Pool {
         Self(built.expect("a runtime without drivers needs no resources"))
     }
 
-    pub(crate) fn spawn<T: Send + 'static>(
+    /// Runs `work` on a thread of the pool.
+    pub fn spawn<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> JoinHandle<T> {

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use hydrascale_runtime::rate::TokenBucket;
 use parking_lot::Mutex;
 #[cfg(unix)]
 use rustix::time::{ClockId, clock_gettime};
 use tokio::time::Instant;
+
+use crate::rate::TokenBucket;
 
 /// A share is this fraction of the time of one resource.
 const SHARES: u32 = 10;
