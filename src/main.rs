@@ -18,7 +18,7 @@ use std::time::Duration;
 use anyhow::Context;
 use hydrascale_cli::Output;
 use hydrascale_commands::Hooks;
-use hydrascale_config::{Config, Environment, LogConfig, LogFormat, telemetry};
+use hydrascale_config::{Config, Environment, LogConfig, LogFormat};
 use hydrascale_demo::DemoArgs;
 use hydrascale_ingress::IngressArgs;
 use mimalloc::MiMalloc;
@@ -59,7 +59,7 @@ fn serve(config: Config) -> anyhow::Result<()> {
     let program = env::current_exe();
     let serving = async {
         let name = config.cluster.replica_name.clone();
-        let _telemetry = telemetry::init(&config.log, config.otlp.as_ref(), &name)?;
+        let _telemetry = hydrascale_telemetry::init(&config.log, config.otlp.as_ref(), &name)?;
         let stop = CancellationToken::new();
         let reload = Arc::new(Notify::new());
         let _guard = tokio::spawn(handle_signals(stop.clone(), reload.clone())?);
@@ -83,7 +83,7 @@ fn start_again(program: io::Result<PathBuf>) -> io::Error {
 fn ingress(args: &IngressArgs) -> anyhow::Result<()> {
     let serving = async {
         let log = LogConfig { level: args.log_level, format: LogFormat::Text };
-        let _telemetry = telemetry::init(&log, None, "ingress")?;
+        let _telemetry = hydrascale_telemetry::init(&log, None, "ingress")?;
         hydrascale_server::raise_open_files_limit();
         let stop = CancellationToken::new();
         let _guard = tokio::spawn(handle_signals(stop.clone(), Arc::default())?);

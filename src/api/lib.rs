@@ -67,8 +67,8 @@ use self::routes::Routes;
 pub use self::state::{Access, ApiState};
 pub use self::v1::cluster::cluster_report;
 use hydrascale_cluster::{Attempt, Cluster};
-use hydrascale_config::telemetry::{TRACEPARENT, continue_trace, record_http_status};
 use hydrascale_net::acceptor::{Connection, tenant_of};
+use hydrascale_telemetry::{TRACEPARENT, continue_trace, record_http_status};
 
 const APPLIED_INDEX: HeaderName = HeaderName::from_static("x-raft-applied-index");
 const MIN_INDEX: HeaderName = HeaderName::from_static("x-raft-min-index");

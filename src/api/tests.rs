@@ -21,9 +21,9 @@ mod warnings;
 
 use std::time::Duration;
 
-use hydrascale_config::telemetry::LogLines;
-use hydrascale_config::telemetry::testing::Exports;
 use hydrascale_proto::state::v1::StartSshCheck;
+use hydrascale_telemetry::LogLines;
+use hydrascale_telemetry::testing::Exports;
 use hydrascale_types::{NodeId, ReplicaId, Timestamp};
 use serde_json::{Value, json};
 

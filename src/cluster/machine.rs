@@ -348,7 +348,7 @@ mod tests {
 
     use super::*;
     use crate::testing::{Start as _, Tailnet, op};
-    use hydrascale_config::telemetry::testing::Exports;
+    use hydrascale_telemetry::testing::Exports;
 
     const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 

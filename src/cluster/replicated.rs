@@ -6,7 +6,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt};
-use hydrascale_config::telemetry::{record_failure, traceparent};
 use hydrascale_peer_proto::raft::v1::PreflightReply;
 use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_raft::{
@@ -14,6 +13,7 @@ use hydrascale_raft::{
     ProposeError as RaftProposeError, Repair, Replica, SealingKeys, Status,
 };
 use hydrascale_runtime::chain;
+use hydrascale_telemetry::{record_failure, traceparent};
 use hydrascale_types::{ReplicaId, Timestamp};
 use tracing::Span;
 

@@ -22,7 +22,6 @@ mod sections;
 mod settings;
 mod shared;
 mod summary;
-pub mod telemetry;
 mod tree;
 mod values;
 

@@ -13,7 +13,6 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use hydrascale_cluster::seal_noise_key;
-use hydrascale_config::telemetry::continue_trace;
 use hydrascale_config::{ClusterConfig, Config};
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_raft::{
@@ -21,6 +20,7 @@ use hydrascale_raft::{
     RepairConfig, Replica, ReplicaConfig, SealingFileError, SealingKeys, StartError, StateMachine,
     UnsealError,
 };
+use hydrascale_telemetry::continue_trace;
 use hydrascale_types::{KeyParseError, MachinePrivateKey};
 use rand::RngCore;
 use tokio::net::TcpListener;

@@ -57,7 +57,7 @@ pub use self::sealing::source::SealingSourceError;
 pub use self::setup::{Setup, fetch_setup, preview_setup};
 use hydrascale_cluster::Machine;
 use hydrascale_config::Config;
-use hydrascale_config::telemetry::set_replica_id;
+use hydrascale_telemetry::set_replica_id;
 
 /// Runs a replica until `stop` is cancelled, then drains it. On `reload` the replica reads its
 /// configuration, sealing keys, certificates, policy file and DERP maps again.

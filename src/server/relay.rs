@@ -304,7 +304,7 @@ pub(crate) mod tests {
             noise: {private_key_path: noise}\nderp: {server: {private_key_path: relay}}";
         let environment = Environment::new([], Some("one".to_owned()));
         let config = Config::from_text(&environment, &file("config.yaml"), text).unwrap();
-        let lines = hydrascale_config::telemetry::LogLines::collect();
+        let lines = hydrascale_telemetry::LogLines::collect();
         load_key(&config).unwrap();
         std::fs::copy(file("relay"), file("noise")).unwrap();
         load_key(&config).unwrap();

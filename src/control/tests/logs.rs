@@ -1,7 +1,7 @@
 //! Tests of log lines: what an administrator sees at the default level.
 
 use axum::http::StatusCode;
-use hydrascale_config::telemetry::LogLines;
+use hydrascale_telemetry::LogLines;
 use serde_json::json;
 
 use super::map::reconnected;

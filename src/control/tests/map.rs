@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
-use hydrascale_config::telemetry::testing::Exports;
 use hydrascale_state::Node;
 use hydrascale_state::testing::op;
+use hydrascale_telemetry::testing::Exports;
 use hydrascale_types::ReplicaId;
 use serde_json::{Value, json};
 

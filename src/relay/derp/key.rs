@@ -170,7 +170,7 @@ mod tests {
     #[test]
     fn a_missing_key_file_is_not_replaced_silently() {
         let dir = tempfile::tempdir().unwrap();
-        let lines = hydrascale_config::telemetry::LogLines::collect();
+        let lines = hydrascale_telemetry::LogLines::collect();
         for _ in 0..2 {
             RelayPrivateKey::load_or_create(&dir.path().join("relay.key")).unwrap();
         }

@@ -95,7 +95,7 @@ mod tests {
     use hydrascale_state::testing::NOISE_KEY;
 
     use super::*;
-    use hydrascale_config::telemetry::LogLines;
+    use hydrascale_telemetry::LogLines;
 
     #[test]
     fn a_new_tailnet_without_the_configured_key_file_says_so_and_a_damaged_file_is_an_error() {

@@ -3,7 +3,7 @@
 
 use std::{fmt, fs};
 
-use hydrascale_config::telemetry::dropped_log_lines;
+use hydrascale_telemetry::dropped_log_lines;
 use rustix::process::{Resource, getrlimit};
 
 use super::collector::Scrape;

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use hydrascale_backups::Location;
 use hydrascale_config::Config;
-use hydrascale_config::telemetry::check_exporter;
 use hydrascale_findings::FindingCode;
 use hydrascale_identity::oidc;
 use hydrascale_raft::SealingKeys;
 use hydrascale_runtime::chain;
+use hydrascale_telemetry::check_exporter;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use hydrascale_budget::{Budget, Limits};
-use hydrascale_config::telemetry::testing::Exports;
+use hydrascale_telemetry::testing::Exports;
 use hydrascale_types::Timestamp;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

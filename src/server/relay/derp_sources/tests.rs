@@ -6,7 +6,7 @@ use axum::Router;
 use axum::http::StatusCode;
 use hydrascale_cluster::testing::{Start as _, Tailnet};
 use hydrascale_config::Environment;
-use hydrascale_config::telemetry::LogLines;
+use hydrascale_telemetry::LogLines;
 use parking_lot::Mutex;
 use serde_json::json;
 use tempfile::TempDir;

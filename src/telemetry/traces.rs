@@ -1,5 +1,6 @@
 //! Export of spans to OTLP, and propagation of the trace context between replicas.
 
+use hydrascale_config::OtlpConfig;
 use hydrascale_net::http_client::{ConnectError, Connector};
 use hyper_util::rt::TokioIo;
 use opentelemetry::propagation::{Extractor, TextMapPropagator};
@@ -20,7 +21,6 @@ use tracing_subscriber::filter::{FilterFn, LevelFilter};
 use tracing_subscriber::registry::LookupSpan;
 
 use super::span_kinds::WithKinds;
-use crate::OtlpConfig;
 
 /// Name of the HTTP header, and of the field in messages between replicas.
 pub const TRACEPARENT: &str = "traceparent";

@@ -3,6 +3,7 @@
 use std::io::IsTerminal as _;
 use std::sync::OnceLock;
 
+use hydrascale_config::{LogConfig, LogFormat, OtlpConfig};
 use hydrascale_types::ReplicaId;
 use opentelemetry_sdk::trace::SdkTracerProvider;
 use tracing_subscriber::filter::{EnvFilter, LevelFilter};
@@ -15,7 +16,6 @@ use super::one_line::OneLine;
 use super::output::{Flush, queued};
 use super::replica_id::{JsonWithReplicaId, REPLICA_ID, TimeAndReplicaId};
 use super::traces::{self, own_spans};
-use crate::{LogConfig, LogFormat, OtlpConfig};
 
 /// Layer that writes a line for each log event.
 type Lines = Box<dyn Layer<Registry> + Send + Sync>;
