@@ -4,6 +4,7 @@
 pub(crate) mod admission;
 pub(crate) mod bootstrap;
 pub(crate) mod certificates;
+mod clock_transfer;
 pub(crate) mod directory;
 mod due_changes;
 pub(crate) mod init;

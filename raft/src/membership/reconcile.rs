@@ -1,5 +1,6 @@
 //! Periodic work of a leader: completes membership changes, promotes learners that have caught up,
-//! records changed names and addresses and a new cluster, and transfers leadership if its clock is off.
+//! and records changed names and addresses and a new cluster. When no membership change is due, it
+//! gives [`super::level`] and [`super::clock_transfer`] a turn.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,7 +15,6 @@ use super::level::RaiseTimer;
 use crate::log::type_config::TypeConfig;
 use crate::membership::members::ManageResult;
 use crate::replication::core::Core;
-use crate::replication::core::clock::CLOCK_OFF_MS;
 use crate::{Fatal, UnsealError, blocking};
 
 /// Distance to the leader's last log entry up to which a learner counts as caught up.
@@ -183,21 +183,6 @@ impl Core {
         }
     }
 
-    async fn check_clock(&self, attempts: &mut usize) {
-        let Some(successor) = nth_successor(&self.better_clocks(CLOCK_OFF_MS), *attempts) else {
-            *attempts = 0;
-            return;
-        };
-        tracing::warn!(replica.id = successor, "clock is off, transferring leadership");
-        self.counters.clock_handovers.add_one();
-        // Counted first: the attempt may be cancelled.
-        *attempts = attempts.wrapping_add(1);
-        match self.move_leadership(Some(successor), &[]).await {
-            Ok(_) => *attempts = 0,
-            Err(managed) => tracing::warn!(reason = %managed, "leadership transfer failed"),
-        }
-    }
-
     /// Returns the replicas whose removal is final: an uncommitted removal may be undone, and
     /// requests of a replica that is still a member must be accepted.
     pub(crate) fn removed_now(&self, metrics: &RaftMetrics<TypeConfig>) -> BTreeSet<u64> {
@@ -216,22 +201,4 @@ fn made(change: Result<(), ManageResult>) -> bool {
         tracing::debug!(reason = %managed, "membership change postponed");
     }
     change.is_ok()
-}
-
-/// Returns the replica to try after `attempts` failed transfers, each in turn.
-fn nth_successor(successors: &[u64], attempts: usize) -> Option<u64> {
-    let turn = attempts.checked_rem(successors.len())?;
-    successors.get(turn).copied()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_next_replica_is_asked_if_one_does_not_take_over() {
-        let asked = |attempts| nth_successor(&[3, 2], attempts);
-        assert_eq!([asked(0), asked(1), asked(2)], [Some(3), Some(2), Some(3)]);
-        assert_eq!(nth_successor(&[], 1), None);
-    }
 }

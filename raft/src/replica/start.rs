@@ -28,8 +28,8 @@ use crate::membership::reconcile::reconcile;
 use crate::membership::repair::supervise;
 use crate::replication::core::{
     Activity, Consensus, Core, Disk, Divergence, Probes, READ_QUEUE, ReadRequest, Window,
-    check_health, keep_heartbeats, probe, search_members, serve_reads, verify_snapshots,
-    watch_disk, watch_leader,
+    check_health, keep_heartbeats, probe, search_members, serve_reads, take_snapshots,
+    verify_snapshots, watch_disk, watch_leader,
 };
 use crate::replication::network::{
     AddressBook, ConnectionPool, Dialer, Guard, Inbound, Incarnations, LeaderContact,
@@ -360,6 +360,7 @@ async fn run(prepared: Prepared) -> Result<Inner, StartError> {
     spawn(tasks, stopping, check_health(Arc::clone(core), log));
     spawn(tasks, stopping, keep_best_leader(Arc::clone(core)));
     spawn(tasks, stopping, place_leader(Arc::clone(core)));
+    spawn(tasks, stopping, take_snapshots(Arc::clone(core)));
     spawn(tasks, stopping, verify_snapshots(Arc::clone(core)));
     spawn(tasks, stopping, search_members(Arc::clone(core)));
     spawn(tasks, stopping, watch_disk(Arc::clone(core)));

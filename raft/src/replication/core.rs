@@ -44,7 +44,7 @@ pub(crate) use self::probe::{Probes, probe};
 pub(crate) use self::propose::{AdminDenied, Appended};
 pub(crate) use self::read::{QUEUE as READ_QUEUE, ReadIndexResult, ReadRequest, serve_reads};
 pub(crate) use self::search::search_members;
-pub(crate) use self::snapshots::verify_snapshots;
+pub(crate) use self::snapshots::{take_snapshots, verify_snapshots};
 pub(crate) use self::window::{IN_FLIGHT_MAX, Window};
 use crate::cluster_time::ClusterTime;
 use crate::counters::Counters;

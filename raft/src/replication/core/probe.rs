@@ -1,5 +1,4 @@
-//! Probes the other replicas for reachability, clocks, digests and addresses. Also takes snapshots of
-//! a log that grows slowly.
+//! Probes the other replicas for reachability, clocks, digests and addresses.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use hydrascale_peer_proto::raft::v1::{IdentifyReply, IdentifyRequest};
-use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 
 use super::Core;
@@ -21,9 +19,6 @@ use crate::{Fatal, FreeSpace, KeyId, Levels};
 
 /// Number of probes from which the round trip is taken.
 const ROUND_TRIPS_KEPT: usize = 8;
-
-/// Interval between snapshots of a log that grows too slowly to trigger one; keeps restarts short.
-const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(15 * 60);
 
 /// Last response of each other replica.
 #[derive(Debug, Default)]
@@ -156,7 +151,6 @@ impl Probes {
 /// Probes all members until the replica stops.
 pub(crate) async fn probe(core: Arc<Core>) {
     let mut ticks = core.activity.checks(core.timing.probe());
-    let mut snapshot_due = now() + SNAPSHOT_INTERVAL;
     let mut outages = Outages::default();
     loop {
         // Taken before the pause, in which the other replicas apply the same entry.
@@ -172,10 +166,6 @@ pub(crate) async fn probe(core: Arc<Core>) {
         }
         outages.log(&results, now());
         core.compare_digests(digest, &results).await;
-        if now() >= snapshot_due {
-            snapshot_due = now() + SNAPSHOT_INTERVAL;
-            core.snapshot_if_grown().await;
-        }
     }
 }
 
@@ -252,17 +242,6 @@ impl Core {
             && let Err(error) = self.config.levels.check(level)
         {
             self.fatal.report(Fatal::Level(error));
-        }
-    }
-
-    async fn snapshot_if_grown(&self) {
-        let grown = {
-            let receiver = self.raft.data_metrics();
-            let metrics = receiver.borrow_watched();
-            metrics.last_applied > metrics.snapshot
-        };
-        if grown && let Err(fatal) = self.raft.trigger().snapshot().await {
-            tracing::debug!(error = %fatal, "cannot take a snapshot");
         }
     }
 }
