@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::Request;
-use hydrascale_budget::paced;
+use hydrascale_connections::paced;
 use hydrascale_net::acceptor::{Acceptor, Connection};
 use hydrascale_net::http2;
 use tokio::io::{AsyncRead, AsyncWrite, BufReader};

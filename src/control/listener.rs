@@ -10,7 +10,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::extract::Request;
 use hydrascale_acme::Responder;
-use hydrascale_budget::paced;
+use hydrascale_connections::paced;
 use hydrascale_net::acceptor::{Acceptor, Connection, Rejection};
 use hydrascale_net::dispatch::dispatch;
 use hydrascale_net::socket::Socket;
@@ -101,7 +101,7 @@ pub(super) async fn accept<F>(
                 continue;
             }
         };
-        shared.1.budget.wait_for_closing().await;
+        shared.1.limiter.wait_for_closing().await;
         match shared.1.admit(remote) {
             Ok(connection) => {
                 let shared = Arc::clone(&shared);
@@ -124,7 +124,7 @@ async fn identify_and_serve<F: Future<Output = ()>>(
 ) {
     let connection = match acceptor.identify(connection, &mut tcp).await {
         Ok(connection) => connection,
-        Err(Rejection::Budget(refusal)) => return control.metrics().limit_hit(refusal.into()),
+        Err(Rejection::Limit(refusal)) => return control.metrics().limit_hit(refusal.into()),
         Err(Rejection::ProxyHeader) => return control.metrics().limit_hit(Limit::ProxyHeader),
     };
     if let Err(error) = tune(&tcp) {

@@ -1,6 +1,6 @@
 //! Metrics of the client port and its sessions.
 
-use hydrascale_budget::Refusal;
+use hydrascale_connections::Refusal;
 use hydrascale_net::metrics::CounterBy;
 use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
 use prometheus_client::metrics::counter::Counter;

@@ -15,8 +15,8 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use axum::http::StatusCode;
 use bytes::{Bytes, BytesMut};
 use h2::RecvStream;
-use hydrascale_budget::{Permit, Refusal, Source};
 use hydrascale_cluster::SessionStart;
+use hydrascale_connections::{Permit, Refusal, Source};
 use hydrascale_net::acceptor::tenant_of;
 use hydrascale_state::{Locator, Node};
 use hydrascale_tailnets::KeyRotation;
@@ -59,7 +59,7 @@ pub(super) struct Peer {
     pub(super) source: Option<Source>,
     /// True if a balancer has named the client by the PROXY protocol.
     pub(super) is_forwarded: bool,
-    /// Share of the connection in the budget of the client port.
+    /// Place of the connection in the limiter of the client port.
     pub(super) permit: Arc<Permit>,
 }
 
@@ -247,7 +247,7 @@ impl Session {
         let is_logged = if permit.is_authenticated() {
             self.refusals.fetch_add(1, Ordering::Relaxed) < REFUSALS_LOGGED_MAX
         } else {
-            permit.budget().may_log((*address).into())
+            permit.limiter().may_log((*address).into())
         };
         if is_logged {
             tracing::info!(request, reason, "request refused");

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use hydrascale_budget::{self as budget, Budget};
+use hydrascale_connections::{self as connections, ConnectionLimiter};
 use hydrascale_net::acceptor::{Acceptor, Connection, Rejection};
 use hydrascale_net::proxy_protocol::ProxySenders;
 use hydrascale_net::reloadable::Reloadable;
@@ -37,7 +37,8 @@ pub(crate) struct Ingress {
 
 impl Ingress {
     pub(crate) fn new(args: &IngressArgs) -> Self {
-        let handshakes = budget::Limits { connections: HANDSHAKES_MAX, anonymous: HANDSHAKES_MAX };
+        let handshakes =
+            connections::Limits { connections: HANDSHAKES_MAX, anonymous: HANDSHAKES_MAX };
         let senders = ProxySenders { networks: args.proxy_protocol.clone(), is_optional: false };
         Self {
             socket: args.tailscaled_socket.clone(),
@@ -45,7 +46,7 @@ impl Ingress {
             usage: Usage::new(args.limits),
             metrics: Metrics::default(),
             acceptor: Acceptor {
-                budget: Budget::new("ingress", handshakes),
+                limiter: ConnectionLimiter::new("ingress", handshakes),
                 senders: senders.into(),
                 ..Acceptor::default()
             },
@@ -54,7 +55,7 @@ impl Ingress {
 
     /// Counts a new connection among the handshakes; `None` if it must be closed.
     pub(crate) async fn admit(&self, remote: SocketAddr) -> Option<Connection> {
-        self.acceptor.budget.wait_for_closing().await;
+        self.acceptor.limiter.wait_for_closing().await;
         let admitted = self.acceptor.admit(remote);
         admitted.map_err(|error| self.metrics.closed.inc(error.into())).ok()
     }
@@ -63,7 +64,7 @@ impl Ingress {
     pub(crate) async fn serve(&self, connection: Connection, mut tcp: TcpStream, port: u16) {
         let connection = match self.acceptor.identify(connection, &mut tcp).await {
             Ok(connection) => connection,
-            Err(Rejection::Budget(refusal)) => return self.metrics.closed.inc(refusal.into()),
+            Err(Rejection::Limit(refusal)) => return self.metrics.closed.inc(refusal.into()),
             Err(Rejection::ProxyHeader) => return self.metrics.closed.inc(Refusal::ProxyHeader),
         };
         let client = connection.remote;
@@ -148,11 +149,13 @@ async fn read_hello(connection: Connection, tcp: &mut TcpStream) -> Result<Optio
     }
 }
 
-impl From<budget::Refusal> for Refusal {
-    fn from(refusal: budget::Refusal) -> Self {
+impl From<connections::Refusal> for Refusal {
+    fn from(refusal: connections::Refusal) -> Self {
         match refusal {
-            budget::Refusal::Connections | budget::Refusal::SourceConnections => Self::Handshakes,
-            budget::Refusal::SourceRate => Self::SourceRate,
+            connections::Refusal::Connections | connections::Refusal::SourceConnections => {
+                Self::Handshakes
+            }
+            connections::Refusal::SourceRate => Self::SourceRate,
         }
     }
 }

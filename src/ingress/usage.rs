@@ -5,7 +5,7 @@ use std::hash::Hash;
 use std::num::{NonZeroU32, NonZeroUsize};
 use std::time::Duration;
 
-use hydrascale_budget::Source;
+use hydrascale_connections::Source;
 use hydrascale_runtime::rate::TokenBucket;
 use parking_lot::Mutex;
 use tokio::time::Instant;

@@ -1,11 +1,11 @@
 //! Admission of the TCP connections of a public listener: their real source, and their share in the
-//! listener's budget.
+//! listener's connection limits.
 
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use hydrascale_budget::{Budget, Permit, Refusal, Source, Tenant};
+use hydrascale_connections::{ConnectionLimiter, Permit, Refusal, Source, Tenant};
 use hydrascale_types::TailnetId;
 use ipnet::IpNet;
 use tokio::net::TcpStream;
@@ -14,11 +14,11 @@ use crate::proxy_protocol::{ProxyError, ProxySenders};
 use crate::reloadable::Reloadable;
 use crate::socket::SocketHandle;
 
-/// Budget and load balancers of a listener. Cloning is cheap.
+/// Connection limiter and load balancers of a listener. Cloning is cheap.
 #[derive(Clone, Default)]
 pub struct Acceptor {
     /// Limits on the connections; several listeners can share them.
-    pub budget: Budget,
+    pub limiter: ConnectionLimiter,
     /// Balancers that name their clients by the PROXY protocol.
     pub senders: Reloadable<ProxySenders>,
     /// Proxies whose own addresses are not limited.
@@ -34,7 +34,7 @@ pub struct Connection {
     pub is_of_balancer: bool,
     /// True if a balancer has named the client by the PROXY protocol.
     pub is_forwarded: bool,
-    /// Share in the listener's budget.
+    /// Place in the listener's limiter.
     pub permit: Arc<Permit>,
     /// Socket below TLS, on the client port.
     pub socket: SocketHandle,
@@ -44,7 +44,7 @@ pub struct Connection {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rejection {
     /// A limit on connections is reached.
-    Budget(Refusal),
+    Limit(Refusal),
     /// The PROXY protocol header is missing or invalid.
     ProxyHeader,
 }
@@ -64,7 +64,7 @@ impl Acceptor {
         } else {
             self.source(remote)
         };
-        let permit = Arc::new(self.budget.admit(source)?);
+        let permit = Arc::new(self.limiter.admit(source)?);
         Ok(Connection {
             remote,
             is_of_balancer: false,
@@ -83,7 +83,7 @@ impl Acceptor {
     ) -> Result<Connection, Rejection> {
         let connection = self.read_header(connection, tcp).await?;
         let turn = connection.permit.wait_turn().await;
-        turn.map(|()| connection).map_err(Rejection::Budget)
+        turn.map(|()| connection).map_err(Rejection::Limit)
     }
 
     async fn read_header(
@@ -96,7 +96,7 @@ impl Acceptor {
             return Ok(connection);
         }
         let header = connection.permit.run(senders.read_header(tcp)).await;
-        let source = match header.ok_or(Rejection::Budget(Refusal::Connections))? {
+        let source = match header.ok_or(Rejection::Limit(Refusal::Connections))? {
             Ok(Some(client)) => {
                 connection.remote = canonical(client);
                 connection.is_forwarded = true;
@@ -113,7 +113,7 @@ impl Acceptor {
                 return Err(Rejection::ProxyHeader);
             }
         };
-        connection.permit.charge(source).map_err(Rejection::Budget)?;
+        connection.permit.charge(source).map_err(Rejection::Limit)?;
         Ok(connection)
     }
 
@@ -132,18 +132,18 @@ impl Connection {
         self.is_of_balancer && address == self.remote.ip()
     }
 
-    /// Moves the connection to another budget.
+    /// Moves the connection to another limiter.
     ///
     /// # Errors
     /// The connection must be closed.
-    pub fn transfer(self, to: &Budget) -> Result<Self, Refusal> {
+    pub fn transfer(self, to: &ConnectionLimiter) -> Result<Self, Refusal> {
         let permit = Arc::new(self.permit.transfer(to)?);
         Ok(Self { permit, ..self })
     }
 
     /// Logs a refusal of the client, at info level once per minute and source.
     pub fn report(&self, reason: &dyn Display) {
-        self.permit.budget().report(self.remote.ip().into(), reason);
+        self.permit.limiter().report(self.remote.ip().into(), reason);
     }
 }
 
@@ -153,7 +153,7 @@ fn canonical(address: SocketAddr) -> SocketAddr {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_budget::Limits;
+    use hydrascale_connections::Limits;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
@@ -198,10 +198,12 @@ mod tests {
     #[tokio::test]
     async fn limits_apply_to_the_named_client() {
         let limits = Limits { connections: 100, anonymous: 4 };
-        let acceptor =
-            Acceptor { budget: Budget::new("test", limits), ..acceptor("127.0.0.0/8", false) };
+        let acceptor = Acceptor {
+            limiter: ConnectionLimiter::new("test", limits),
+            ..acceptor("127.0.0.0/8", false)
+        };
         let _held = acceptor.admit("192.0.2.1:1".parse().unwrap()).unwrap();
-        let refused = Rejection::Budget(Refusal::SourceConnections);
+        let refused = Rejection::Limit(Refusal::SourceConnections);
         assert_eq!(receive(&acceptor, &[V2]).await, Err(refused));
     }
 

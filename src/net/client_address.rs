@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::net::IpAddr;
 
 use axum::http::{Extensions, HeaderMap};
-use hydrascale_budget::Source;
+use hydrascale_connections::Source;
 use ipnet::IpNet;
 
 use crate::acceptor::Connection;
@@ -46,7 +46,7 @@ impl ClientAddress {
 pub fn report_refusal(extensions: &Extensions, reason: &dyn Display) {
     let client = extensions.get::<ClientAddress>();
     if let Some((connection, client)) = extensions.get::<Connection>().zip(client) {
-        connection.permit.budget().report(client.0.into(), reason);
+        connection.permit.limiter().report(client.0.into(), reason);
     }
 }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use hydrascale_budget::{Intercepted, Interceptor};
+use hydrascale_connections::{Intercepted, Interceptor};
 use tokio::time::timeout;
 
 /// Time without a sent byte after which an older connection with a request in progress is aborted,

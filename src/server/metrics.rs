@@ -18,8 +18,8 @@ use hydrascale_acme::dns_challenge::DnsMetrics;
 use hydrascale_api::grpc::GrpcMetrics;
 use hydrascale_api::{ApiLimits, cluster_report};
 use hydrascale_backups::BackupMetrics;
-use hydrascale_budget::Budget;
 use hydrascale_cluster::Cluster;
+use hydrascale_connections::ConnectionLimiter;
 use hydrascale_control::ControlMetrics;
 use hydrascale_findings::{Finding, FindingCode};
 use hydrascale_identity::federation::Issuers;
@@ -79,13 +79,13 @@ pub(super) struct MetricsSources {
     /// Scheduled backups.
     pub(super) backups: BackupMetrics,
     /// Connections of the client port and of the relay.
-    pub(super) budgets: [Budget; 2],
+    pub(super) limiters: [ConnectionLimiter; 2],
 }
 
 /// Returns the routes of the metrics listener.
 pub(super) fn metrics_router(sources: MetricsSources) -> Router {
     let mut own = component_registry(&sources);
-    let MetricsSources { cluster, replica, relay, stun, streams, http, budgets, .. } = sources;
+    let MetricsSources { cluster, replica, relay, stun, streams, http, limiters, .. } = sources;
     let mut plain = headscale_registry(cluster.clone(), &streams, &http);
     on_scrape(&mut own, move |scrape| {
         let status = cluster.status();
@@ -97,9 +97,9 @@ pub(super) fn metrics_router(sources: MetricsSources) -> Router {
         collect_findings(scrape, &report.findings)?;
         collect_status(scrape, &status)
     });
-    for budget in budgets {
-        let listener = own.sub_registry_with_prefix(budget.listener());
-        on_scrape(listener, move |scrape| collect_budget(scrape, &budget));
+    for limiter in limiters {
+        let listener = own.sub_registry_with_prefix(limiter.listener());
+        on_scrape(listener, move |scrape| collect_limiter(scrape, &limiter));
     }
     let raft = own.sub_registry_with_prefix("raft");
     on_scrape(raft, move |scrape| collect_raft(scrape, &replica));
@@ -212,9 +212,9 @@ fn collect_raft(scrape: &mut Scrape<'_>, replica: &Replica) -> fmt::Result {
     Ok(())
 }
 
-fn collect_budget(scrape: &mut Scrape<'_>, budget: &Budget) -> fmt::Result {
-    let usage = budget.usage();
-    let limits = budget.limits();
+fn collect_limiter(scrape: &mut Scrape<'_>, limiter: &ConnectionLimiter) -> fmt::Result {
+    let usage = limiter.usage();
+    let limits = limiter.limits();
     let help = "Limit on all connections";
     scrape.gauge("connections_max", help, limits.connections)?;
     let help = "Limit on anonymous connections";

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use http_body_util::BodyExt as _;
-use hydrascale_budget::Intercepted;
+use hydrascale_connections::Intercepted;
 use hydrascale_rpc::join_server::JoinServer;
 use hydrascale_rpc::peer_server::PeerServer;
 use hyper::body::Incoming;

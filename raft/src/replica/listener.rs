@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_budget::{Budget, Limits, Permit, Source};
+use hydrascale_connections::{ConnectionLimiter, Limits, Permit, Source};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
@@ -30,7 +30,7 @@ pub(crate) struct Listener {
     tls: Tls,
     serving: Connections,
     timing: Timing,
-    budget: Budget,
+    limiter: ConnectionLimiter,
     counters: Arc<Counters>,
 }
 
@@ -42,7 +42,7 @@ impl Listener {
         timing: Timing,
         counters: Arc<Counters>,
     ) -> Self {
-        Self { tls, serving, timing, budget: Budget::new("peer", LIMITS), counters }
+        Self { tls, serving, timing, limiter: ConnectionLimiter::new("peer", LIMITS), counters }
     }
 
     /// Serves until connections are drained or closed.
@@ -61,8 +61,8 @@ impl Listener {
                     continue;
                 }
             };
-            self.budget.wait_for_closing().await;
-            let Ok(permit) = self.budget.admit(source) else {
+            self.limiter.wait_for_closing().await;
+            let Ok(permit) = self.limiter.admit(source) else {
                 self.counters.connections_refused.add_one();
                 continue;
             };
@@ -84,7 +84,7 @@ impl Listener {
         let accepted = timeout(self.timing.handshake(), acceptor.accept(stream)).await;
         let Ok(Ok(stream)) = accepted else {
             self.counters.handshakes_failed.add_one();
-            return self.budget.report(source, &"TLS handshake failed or timed out");
+            return self.limiter.report(source, &"TLS handshake failed or timed out");
         };
         // The handshake verified the chain; only the certificate itself may be absent here.
         let (_, session) = stream.get_ref();
@@ -97,7 +97,7 @@ impl Listener {
         }
         let serving = timeout(UNCERTIFIED_LIFETIME, self.serving.serve(stream, info));
         if serving.await.is_err() {
-            self.budget.report(source, &"connection without a certificate timed out");
+            self.limiter.report(source, &"connection without a certificate timed out");
         }
     }
 }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use hydrascale_budget::Interceptor;
+use hydrascale_connections::Interceptor;
 use hydrascale_runtime::timers::next_tick;
 use tokio::io::{AsyncRead, ReadBuf};
 
@@ -48,7 +48,7 @@ impl Interceptor for &Silence {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_budget::Intercepted;
+    use hydrascale_connections::Intercepted;
     use tokio::io::{AsyncReadExt, repeat};
     use tokio::time::timeout;
 

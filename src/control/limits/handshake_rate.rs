@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use hydrascale_budget::Source;
+use hydrascale_connections::Source;
 use hydrascale_net::acceptor::Connection;
 use hydrascale_net::client_address::ClientAddress;
 use hydrascale_runtime::cpu_share::was_contended;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use hydrascale_budget::Source;
+use hydrascale_connections::Source;
 use hydrascale_runtime::rate::{KeyedRateLimiter, Rate, RateLimiter};
 use hydrascale_types::NodeId;
 use tokio::time::Instant;

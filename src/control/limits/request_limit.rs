@@ -7,7 +7,7 @@ use axum::extract::{Request, State};
 use axum::http::{StatusCode, Version, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
-use hydrascale_budget::Source;
+use hydrascale_connections::Source;
 use hydrascale_net::acceptor::Connection;
 use hydrascale_net::client_address::ClientAddress;
 use hydrascale_net::retry_after::retry_after;
@@ -17,7 +17,7 @@ use crate::context::Control;
 /// Time after which a refused source can send a request again, even under overload.
 const RETRY_AFTER: Duration = Duration::from_secs(3);
 
-/// Makes `router` count each request towards the budget of its connection, and adds the extension
+/// Makes `router` count each request towards the rate limit of its connection, and adds the extension
 /// [`ClientAddress`]. The requests must have the extension [`Connection`].
 pub(crate) fn limit_requests(router: Router, control: &Control) -> Router {
     router.layer(from_fn_with_state(control.clone(), charge))

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::http::{Method, Request, StatusCode};
 use bytes::Bytes;
-use hydrascale_budget::{Budget, Limits};
+use hydrascale_connections::{ConnectionLimiter, Limits};
 use hydrascale_net::clock::block_on_paused;
 use proptest::prelude::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -150,7 +150,7 @@ async fn a_stranger_has_few_open_requests_and_a_node_many() {
 async fn a_full_replica_evicts_the_session_of_a_stranger_and_not_that_of_a_node() {
     let (mut server, client, _) = registered().await;
     let limits = Limits { connections: 2, anonymous: 2 };
-    server.acceptor.budget = Budget::new("test", limits);
+    server.acceptor.limiter = ConnectionLimiter::new("test", limits);
     let node = client.dial(&server).await;
     node.exchange(Method::GET, "/machine/whoami", "").await;
     let stranger = TestClient::new(9).dial(&server).await;

@@ -182,7 +182,7 @@ async fn a_deleted_nodes_stream_ends() {
     while frames.next().await.is_some() {}
     let (status, _) = session.post("/machine/map", &client.map_request(json!({}))).await;
     assert_eq!(status, StatusCode::NOT_FOUND);
-    assert_eq!(server.acceptor.budget.usage().authenticated, 0);
+    assert_eq!(server.acceptor.limiter.usage().authenticated, 0);
 }
 
 #[tokio::test]

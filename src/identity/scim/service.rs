@@ -142,7 +142,7 @@ async fn serve(
 }
 
 impl Service {
-    /// Authenticates a connection for the time of a request. The budget cannot check the token
+    /// Authenticates a connection for the time of a request. The connection limiter cannot check the token
     /// again, because that may be in a file.
     fn record_connection(&self, connection: &Connection, actor: &str) {
         let tenant = tenant_of(self.cluster.state().id());

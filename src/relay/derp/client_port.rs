@@ -1,6 +1,6 @@
 //! The relay on the client port: its routes, and the connections that it takes over.
 //!
-//! A connection that is taken over leaves the budget of the client port and enters the relay's, so
+//! A connection that is taken over leaves the limiter of the client port and enters the relay's, so
 //! that neither kind of connection can displace the other.
 
 use std::sync::Arc;
@@ -85,7 +85,7 @@ pub(super) fn take_tls(relay: &Arc<Relay>, stream: TcpStream, connection: Connec
 
 fn transfer(relay: &Relay, connection: Connection) -> Option<Connection> {
     relay.metrics.accepts.inc();
-    let transferred = connection.transfer(&relay.acceptor.budget);
+    let transferred = connection.transfer(&relay.acceptor.limiter);
     if transferred.is_err() {
         relay.metrics.connections_refused.inc();
     }

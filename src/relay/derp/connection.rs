@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use hydrascale_budget::{Intercepted, Permit};
+use hydrascale_connections::{Intercepted, Permit};
 use hydrascale_net::acceptor::Connection;
 use hydrascale_net::write_progress::{WriteProgress, counting};
 use hydrascale_types::NodeKey;
@@ -23,7 +23,7 @@ use super::frame::{self, ClientInfoFrame, FrameError};
 use super::handshake::{AuthenticatedClient, HandshakeError};
 use super::http::{self, HttpError, Outcome};
 use super::limits::{
-    ADMISSION_TIMEOUT, CLIENT_INFO_BUDGET_BYTES, CLIENT_INFO_TIMEOUT, CLOSE_TIMEOUT,
+    ADMISSION_TIMEOUT, CLIENT_INFO_READ_BYTES_MAX, CLIENT_INFO_TIMEOUT, CLOSE_TIMEOUT,
     TLS_HANDSHAKE_TIMEOUT, WRITE_STALL_TIMEOUT,
 };
 use super::metrics::DropReason;
@@ -246,7 +246,7 @@ where
     let exchange = async {
         write(io, &frame::server_key(&relay.key.public())).await?;
         loop {
-            if let Some(frame) = ClientInfoFrame::take(read_ahead, CLIENT_INFO_BUDGET_BYTES)? {
+            if let Some(frame) = ClientInfoFrame::take(read_ahead, CLIENT_INFO_READ_BYTES_MAX)? {
                 return Ok(frame);
             }
             read_ahead.reserve(READ_BYTES);

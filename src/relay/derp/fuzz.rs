@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt, join, sink};
 use super::frame::{ClientInfoFrame, Decoder};
 use super::handshake::AuthenticatedClient;
 use super::http::{self, RouteContext};
-use super::limits::CLIENT_INFO_BUDGET_BYTES;
+use super::limits::CLIENT_INFO_READ_BYTES_MAX;
 use super::{RelayMetrics, RelayPrivateKey, StaticNames};
 
 /// Passes the input as HTTP requests, as the first frame, and as later frames.
@@ -19,7 +19,7 @@ pub fn connection(input: &[u8]) {
         metrics: &RelayMetrics::default(),
     };
     let _ = block_on_paused(http::serve(&mut join(input, sink()), &context));
-    if let Ok(Some(frame)) = ClientInfoFrame::take(&mut input.into(), CLIENT_INFO_BUDGET_BYTES) {
+    if let Ok(Some(frame)) = ClientInfoFrame::take(&mut input.into(), CLIENT_INFO_READ_BYTES_MAX) {
         let _ = AuthenticatedClient::open(&RelayPrivateKey::generate(), &frame);
     }
     assert_eq!(count_frames(input, 7), count_frames(input, usize::MAX));

@@ -133,7 +133,7 @@ impl RelayHandle {
             clients: metrics.current_clients.get(),
             connections: metrics.current_connections.get(),
             home_connections: metrics.current_home_connections.get(),
-            pending: self.0.acceptor.budget.usage().anonymous,
+            pending: self.0.acceptor.limiter.usage().anonymous,
             healthy: self.0.health.is_healthy(),
             draining: self.0.is_draining(),
         }

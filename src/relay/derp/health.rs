@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use hydrascale_budget::Budget;
+use hydrascale_connections::ConnectionLimiter;
 
 /// Health of a relay, shared by all clones.
 #[derive(Clone, Debug, Default)]
@@ -15,14 +15,14 @@ pub struct RelayHealth(Arc<Flags>);
 #[derive(Debug, Default)]
 struct Flags {
     accepting: AtomicBool,
-    budget: Budget,
+    limiter: ConnectionLimiter,
     quiet: AtomicBool,
 }
 
 impl RelayHealth {
-    /// Creates the health of a relay that has this budget and does not accept connections yet.
-    pub(crate) fn new(budget: Budget) -> Self {
-        Self(Arc::new(Flags { budget, ..Flags::default() }))
+    /// Creates the health of a relay that has this limiter and does not accept connections yet.
+    pub(crate) fn new(limiter: ConnectionLimiter) -> Self {
+        Self(Arc::new(Flags { limiter, ..Flags::default() }))
     }
 
     /// Returns true if the relay accepts connections, is below its connection limit, and has not
@@ -30,7 +30,7 @@ impl RelayHealth {
     pub fn is_healthy(&self) -> bool {
         let flags = &self.0;
         flags.accepting.load(Ordering::Relaxed)
-            && !flags.budget.is_full()
+            && !flags.limiter.is_full()
             && !flags.quiet.load(Ordering::Relaxed)
     }
 

@@ -19,7 +19,7 @@ pub(crate) const CLIENT_INFO_BYTES_MAX: usize = 256 * 1024;
 
 /// Maximum length of a `ClientInfo` payload that this relay buffers. The sender is not
 /// authenticated yet, and real payloads are below 300 bytes.
-pub(crate) const CLIENT_INFO_BUDGET_BYTES: usize = 8 * 1024;
+pub(crate) const CLIENT_INFO_READ_BYTES_MAX: usize = 8 * 1024;
 
 /// Maximum length of a `Ping` payload (derper refuses longer ones).
 pub(crate) const PING_BYTES_MAX: usize = 1000;

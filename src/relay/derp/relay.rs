@@ -91,7 +91,7 @@ impl Relay {
     /// Creates the state of a relay without connections.
     pub(crate) fn new(config: RelayConfig, forwarding: Handle) -> Self {
         let metrics = Arc::new(RelayMetrics::default());
-        let health = RelayHealth::new(config.acceptor.budget.clone());
+        let health = RelayHealth::new(config.acceptor.limiter.clone());
         Self {
             public_key_hex: config.key.public_hex(),
             identity: Identity::of(config.replica, &config.key.public()),

@@ -132,7 +132,7 @@ async fn accept_connections(relay: Arc<Relay>, listener: Option<RelayListener>) 
             }
         };
         relay.metrics.accepts.inc();
-        relay.acceptor.budget.wait_for_closing().await;
+        relay.acceptor.limiter.wait_for_closing().await;
         match relay.acceptor.admit(remote) {
             Ok(admitted) => relay.spawn(connection::serve(Arc::clone(&relay), stream, admitted)),
             Err(_) => {

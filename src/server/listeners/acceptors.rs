@@ -1,11 +1,11 @@
-//! Budgets and load balancers of the public listeners.
+//! Connection limiters and load balancers of the public listeners.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use hydrascale_budget::{Budget, Limits};
 use hydrascale_cluster::{Busiest, Cluster};
 use hydrascale_config::{Config, ProxyProtocolConfig};
+use hydrascale_connections::{ConnectionLimiter, Limits};
 use hydrascale_net::acceptor::Acceptor;
 use hydrascale_net::proxy_protocol::ProxySenders;
 use hydrascale_net::reloadable::Reloadable;
@@ -17,7 +17,7 @@ use crate::reload::Reloader;
 /// Interval at which the credentials of open connections are checked again.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Acceptors by listener. All but the relay's share one budget.
+/// Acceptors by listener. All but the relay's share one limiter.
 pub(crate) struct Acceptors {
     pub(crate) client: Acceptor,
     pub(crate) grpc: Acceptor,
@@ -34,15 +34,18 @@ impl Acceptors {
         let senders = reloader.select(move |config| client_senders(config, || addresses(&cluster)));
         let trusted_proxies = reloader.select(|config| config.listeners.trusted_proxies.clone());
         let mut acceptor =
-            |budget: &Budget, senders: fn(&ProxyProtocolConfig) -> ProxySenders| Acceptor {
-                budget: budget.clone(),
-                senders: reloader.select(move |config| senders(&config.listeners.proxy_protocol)),
-                trusted_proxies: trusted_proxies.clone(),
+            |limiter: &ConnectionLimiter, senders: fn(&ProxyProtocolConfig) -> ProxySenders| {
+                Acceptor {
+                    limiter: limiter.clone(),
+                    senders: reloader
+                        .select(move |config| senders(&config.listeners.proxy_protocol)),
+                    trusted_proxies: trusted_proxies.clone(),
+                }
             };
-        let [client, relay] = ["client", "relay"].map(|name| Budget::new(name, limits));
+        let [client, relay] = ["client", "relay"].map(|name| ConnectionLimiter::new(name, limits));
         Self {
             client: Acceptor {
-                budget: client.clone(),
+                limiter: client.clone(),
                 senders,
                 trusted_proxies: trusted_proxies.clone(),
             },
@@ -57,8 +60,8 @@ impl Acceptors {
     /// relay closes such connections itself. The task also reports the tailnets with the most connections,
     /// and applies membership changes to `proxy_protocol.members`.
     pub(crate) fn watch(&self, cluster: Cluster) -> impl Future<Output = ()> + use<> {
-        let client = self.client.budget.clone();
-        let relay = self.relay.budget.clone();
+        let client = self.client.limiter.clone();
+        let relay = self.relay.limiter.clone();
         let senders = self.client.senders.clone();
         let config = self.config.clone();
         async move {
@@ -95,8 +98,8 @@ fn addresses(cluster: &Cluster) -> Vec<String> {
     cluster.status().members.into_iter().map(|member| member.addr).collect()
 }
 
-fn busiest(resource: &'static str, budget: &Budget) -> Option<Busiest> {
-    let (tenant, count) = budget.largest_tenant()?;
+fn busiest(resource: &'static str, limiter: &ConnectionLimiter) -> Option<Busiest> {
+    let (tenant, count) = limiter.largest_tenant()?;
     Some(Busiest { resource, tailnet: TailnetId(tenant), usage: count as u64 })
 }
 

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use hydrascale_budget::Limits;
+use hydrascale_connections::Limits;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Limit below which open files are the scarcest resource of a replica.

@@ -166,7 +166,7 @@ impl<'a> Startup<'a> {
             oidc: first.sso.metrics().clone(),
             dns: self.config.dns.certificates.then(|| first.dns_metrics.clone()),
             backups: background.backups.clone(),
-            budgets: [self.acceptors.client.budget.clone(), self.acceptors.relay.budget.clone()],
+            limiters: [self.acceptors.client.limiter.clone(), self.acceptors.relay.limiter.clone()],
         };
         let pages = crate::debug::router(&self.cluster, &first.streams, self.reloader.config());
         let url = self.config.server_url.clone();

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use hydrascale_budget::{Budget, Limits};
+use hydrascale_connections::{ConnectionLimiter, Limits};
 use hydrascale_peer_proto::raft::v1 as pb;
 use hydrascale_peer_proto::raft::v1::greeting_answer::State;
 use hydrascale_rpc::join_server::{Join, JoinServer};
@@ -84,12 +84,12 @@ pub(super) async fn serve(
 ) -> Infallible {
     let acceptor = TlsAcceptor::from(tls);
     let mut connections = FuturesUnordered::new();
-    let budget = Budget::new("peer", LIMITS);
+    let limiter = ConnectionLimiter::new("peer", LIMITS);
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
                 Ok((stream, remote)) => {
-                    let Ok(permit) = budget.admit(remote.ip().into()) else { continue };
+                    let Ok(permit) = limiter.admit(remote.ip().into()) else { continue };
                     let serving = serve_connection(acceptor.clone(), stream, greetings.clone());
                     let serving = Box::pin(timeout(CONNECTION_LIFETIME, serving));
                     connections.push(async move { permit.run(serving).await });

@@ -76,12 +76,12 @@ async fn connect(world: &World, credential: &str) -> Connection {
         .unwrap();
     assert_eq!(world.remote.clone().oneshot(request).await.unwrap().status(), 200);
     assert!(passes_recheck(&connection));
-    assert_eq!(connection.permit.budget().largest_tenant(), Some((2, 1)));
+    assert_eq!(connection.permit.limiter().largest_tenant(), Some((2, 1)));
     connection
 }
 
 fn passes_recheck(connection: &Connection) -> bool {
-    connection.permit.budget().recheck(true);
+    connection.permit.limiter().recheck(true);
     connection.permit.is_authenticated()
 }
 

@@ -5,7 +5,7 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 
 use bytes::Buf;
-use hydrascale_budget::Interceptor;
+use hydrascale_connections::Interceptor;
 use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 
 use super::slab::Slab;
@@ -55,7 +55,7 @@ impl Interceptor for ReadBuffer {
 mod tests {
     use futures::FutureExt;
 
-    use hydrascale_budget::Intercepted;
+    use hydrascale_connections::Intercepted;
 
     use super::*;
 

@@ -25,12 +25,12 @@ impl ClientInfoFrame {
     ///
     /// # Errors
     /// Returns an error for another frame type, or for a length below the minimum or above
-    /// `budget`. The header alone decides, before the payload arrives.
-    pub(crate) fn take(buf: &mut BytesMut, budget: usize) -> Result<Option<Self>, FrameError> {
+    /// `bytes_max`. The header alone decides, before the payload arrives.
+    pub(crate) fn take(buf: &mut BytesMut, bytes_max: usize) -> Result<Option<Self>, FrameError> {
         let Some(header) = Header::peek(buf) else {
             return Ok(None);
         };
-        check(header, budget.min(CLIENT_INFO_BYTES_MAX))?;
+        check(header, bytes_max.min(CLIENT_INFO_BYTES_MAX))?;
         if buf.len() < HEADER_BYTES + header.len {
             return Ok(None);
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hydrascale_budget::{Budget, Limits, Usage, paced};
+use hydrascale_connections::{ConnectionLimiter, Limits, Usage, paced};
 use hydrascale_net::acceptor::Acceptor;
 use hydrascale_net::socket::Socket;
 use hyper::server::conn::http1;
@@ -16,7 +16,7 @@ use crate::derp::DenyReason;
 
 const CLIENT_INFO: &[u8] = br#"{"version":2}"#;
 
-/// Returns a connection to a client port with the relay's routes and this budget.
+/// Returns a connection to a client port with the relay's routes and this limiter.
 async fn connect(relay: &TestRelay, port: &Acceptor) -> TcpStream {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let client = TcpStream::connect(listener.local_addr().unwrap()).await;
@@ -60,7 +60,7 @@ async fn clients_of_the_client_port_and_of_the_separate_port_exchange_packets() 
             separate.send(client.key, &packet).await;
             assert_eq!(client.packet_from(separate.key).await, packet);
         }
-        assert_eq!(port.budget.usage(), Usage::default());
+        assert_eq!(port.limiter.usage(), Usage::default());
     }
 }
 
@@ -87,7 +87,7 @@ async fn the_limits_of_the_relay_hold_on_the_client_port() {
     let limits = Limits { connections: 1, anonymous: 1 };
     let relay = TestRelay::start_with(
         |_| Verdict::Allow,
-        |config| config.acceptor.budget = Budget::new("relay", limits),
+        |config| config.acceptor.limiter = ConnectionLimiter::new("relay", limits),
     );
     let _only = relay.client(1).await;
     let port = Acceptor::default();
@@ -98,5 +98,5 @@ async fn the_limits_of_the_relay_hold_on_the_client_port() {
     io.read_to_end(&mut answer).await.unwrap();
     assert!(answer.ends_with(b"\r\n\r\n"), "the relay has sent its key");
     assert_eq!(relay.handle.metrics().connections_refused.get(), 1);
-    assert_eq!(port.budget.usage(), Usage::default());
+    assert_eq!(port.limiter.usage(), Usage::default());
 }

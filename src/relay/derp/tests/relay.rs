@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use hydrascale_budget::{Budget, Limits};
+use hydrascale_connections::{ConnectionLimiter, Limits};
 use hydrascale_telemetry::testing::Exports;
 use hydrascale_types::Timestamp;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -101,7 +101,7 @@ async fn a_tailnet_that_fills_the_relay_loses_its_newest_connection_to_another_o
 
 fn limit(config: &mut RelayConfig, connections: usize, anonymous: usize) {
     let limits = Limits { connections, anonymous };
-    config.acceptor.budget = Budget::new("relay", limits);
+    config.acceptor.limiter = ConnectionLimiter::new("relay", limits);
 }
 
 #[tokio::test]

@@ -6,7 +6,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::ledger::Id;
 
-/// Group of principals that gets a fair share of a full budget.
+/// Group of principals that gets a fair share of a full limiter.
 pub type Tenant = u64;
 
 #[derive(Debug, Default)]

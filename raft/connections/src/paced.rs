@@ -37,8 +37,9 @@ impl Pacing {
             if !self.permit.is_paced() {
                 self.read = 0;
             } else {
-                let budget = self.permit.budget();
-                let wait = || AbortOnDropHandle::new(tokio::spawn(budget.clone().wait_read_turn()));
+                let limiter = self.permit.limiter();
+                let wait =
+                    || AbortOnDropHandle::new(tokio::spawn(limiter.clone().wait_read_turn()));
                 // The task fails only if the runtime shuts down.
                 let _ = ready!(Pin::new(self.turn.get_or_insert_with(wait)).poll(cx));
                 self.read -= BYTES_PER_TURN;

@@ -1,4 +1,4 @@
-//! Open connections of a budget, and the choice of the one to evict.
+//! Open connections of a limiter, and the choice of the one to evict.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -17,13 +17,13 @@ pub(crate) const GRACE: Duration = Duration::from_secs(5);
 /// node has one or two, a replica a few, and Terraform ten.
 pub(crate) const PER_PRINCIPAL_MAX: usize = 64;
 /// Number of closing connections at which only preferred sources evict more, and the listeners of a
-/// full budget pause.
+/// full limiter pause.
 pub(crate) const CLOSING_HIGH: usize = Limits::CLOSING / 2;
 
 /// Number of a connection; later ones have greater numbers.
 pub(crate) type Id = u64;
 
-/// Numbers of connections of a budget.
+/// Numbers of connections of a limiter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
     /// Open anonymous connections.

@@ -1,13 +1,13 @@
 //! Limits on the connections of a listener, by source and in total. `DESIGN.md` defines the terms.
 //!
 //! ```text
-//! Budget::admit -> Permit (anonymous) -> Permit::authenticate -> dropped with the connection
+//! ConnectionLimiter::admit -> Permit (anonymous) -> Permit::authenticate -> dropped with the connection
 //!                        \-> Permit::evicted: the connection must close
 //! ```
 
-mod budget;
 mod intercepted;
 mod ledger;
+mod limiter;
 mod limits;
 mod paced;
 mod rate;
@@ -18,9 +18,9 @@ mod tenants;
 #[cfg(test)]
 mod tests;
 
-pub use self::budget::{Budget, Permit};
 pub use self::intercepted::{Intercepted, Interceptor};
 pub use self::ledger::Usage;
+pub use self::limiter::{ConnectionLimiter, Permit};
 pub use self::limits::{Limits, Refusal};
 pub use self::paced::{Pacing, paced};
 pub use self::source::Source;

@@ -1,4 +1,4 @@
-//! Budget of a listener, and the permits of its connections.
+//! Connection limiter of a listener, and the permits of its connections.
 
 use std::fmt::Display;
 use std::hash::{BuildHasher, Hash, RandomState};
@@ -30,7 +30,7 @@ pub(crate) const PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// Limits and open connections of a listener. Clones share them.
 #[derive(Clone, Debug)]
-pub struct Budget(Arc<Shared>);
+pub struct ConnectionLimiter(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
@@ -79,8 +79,8 @@ impl Tables {
     }
 }
 
-impl Budget {
-    /// Creates an empty budget; `listener` names it in the log.
+impl ConnectionLimiter {
+    /// Creates a limiter without connections; `listener` names it in the log.
     pub fn new(listener: &'static str, limits: Limits) -> Self {
         let turns = available_parallelism().map_or(1, |cores| cores.get().div_ceil(2));
         Self(Arc::new(Shared {
@@ -94,7 +94,7 @@ impl Budget {
         }))
     }
 
-    /// Waits while the budget is full and many evicted connections have yet to close. An accept
+    /// Waits while the limiter is full and many evicted connections have yet to close. An accept
     /// loop calls this before [`Self::admit`], so that it cannot evict faster than connections close.
     /// Connections that never close cause only one short pause.
     pub async fn wait_for_closing(&self) {
@@ -110,7 +110,7 @@ impl Budget {
     /// The connection must be closed. The refusal is already logged.
     pub fn admit(&self, source: Source) -> Result<Permit, Refusal> {
         let mut permit = Permit {
-            budget: self.clone(),
+            limiter: self.clone(),
             id: 0,
             evicted: CancellationToken::new(),
             is_authenticated: AtomicBool::new(false),
@@ -212,16 +212,16 @@ impl Budget {
     }
 }
 
-impl Default for Budget {
+impl Default for ConnectionLimiter {
     fn default() -> Self {
         Self::new("default", Limits::MAX)
     }
 }
 
-/// Share of one connection in a budget, until it is dropped.
+/// Place of one connection in a limiter, until it is dropped.
 #[derive(Debug)]
 pub struct Permit {
-    budget: Budget,
+    limiter: ConnectionLimiter,
     id: Id,
     evicted: CancellationToken,
     is_authenticated: AtomicBool,
@@ -231,9 +231,9 @@ pub struct Permit {
 }
 
 impl Permit {
-    /// Returns the budget of this permit.
-    pub const fn budget(&self) -> &Budget {
-        &self.budget
+    /// Returns the limiter of this permit.
+    pub const fn limiter(&self) -> &ConnectionLimiter {
+        &self.limiter
     }
 
     /// Resolves when the connection must close to make room for another one. Cancel-safe.
@@ -253,7 +253,7 @@ impl Permit {
 
     /// Returns true if the connection is from a preferred source, and was not evicted.
     pub fn is_preferred(&self) -> bool {
-        let tables = self.budget.0.tables.lock();
+        let tables = self.limiter.0.tables.lock();
         let source = tables.ledger.source(self.id);
         source.is_some_and(|source| !tables.is_stranger(source))
     }
@@ -268,7 +268,7 @@ impl Permit {
             return Ok(());
         }
         let turn = async {
-            let _turn = self.budget.0.turns.acquire().await;
+            let _turn = self.limiter.0.turns.acquire().await;
             sleep(TURN).await;
         };
         self.run(turn).await.ok_or(Refusal::Connections)
@@ -289,7 +289,7 @@ impl Permit {
     /// # Errors
     /// The request must be refused, and the connection closed. The refusal is already logged.
     pub fn charge(&self, source: Source) -> Result<(), Refusal> {
-        self.budget.change(source, |tables, now| {
+        self.limiter.change(source, |tables, now| {
             if tables.ledger.source(self.id) == Some(source) {
                 match self.prepaid.load(Ordering::Relaxed).checked_sub(1) {
                     Some(left) => self.prepaid.store(left, Ordering::Relaxed),
@@ -308,10 +308,10 @@ impl Permit {
         if !self.is_authenticated() {
             return;
         }
-        let Some(source) = self.budget.0.tables.lock().ledger.source(self.id) else {
+        let Some(source) = self.limiter.0.tables.lock().ledger.source(self.id) else {
             return;
         };
-        let _ = self.budget.change(source, |tables, now| {
+        let _ = self.limiter.change(source, |tables, now| {
             self.make_anonymous(tables, source, tables.is_stranger(source), now)
         });
     }
@@ -331,7 +331,7 @@ impl Permit {
         // It can no longer be evicted, so it must not stay.
         let evicted = tables
             .ledger
-            .make_room(self.budget.0.limits, source, is_stranger, now)
+            .make_room(self.limiter.0.limits, source, is_stranger, now)
             .inspect_err(|_| self.close())?;
         tables.ledger.remove(self.id);
         let evict = self.evicted.clone();
@@ -349,15 +349,15 @@ impl Permit {
     /// principal has too many connections. The caller must close the connection when it is
     /// [evicted](Self::evicted), and when its credential is revoked.
     pub fn authenticate_in(&self, tenant: Option<Tenant>, principal: impl Hash) -> bool {
-        let principal = Principal { tenant, hash: self.budget.0.principals.hash_one(principal) };
-        let mut tables = self.budget.0.tables.lock();
+        let principal = Principal { tenant, hash: self.limiter.0.principals.hash_one(principal) };
+        let mut tables = self.limiter.0.tables.lock();
         self.prefer_source(&mut tables);
         let is_counted = tables.ledger.authenticate(self.id, principal, &self.evicted);
         self.is_authenticated.fetch_or(is_counted, Ordering::Relaxed);
         is_counted
     }
 
-    /// Like [`Self::authenticate_in`], but [`Budget::recheck`] makes the connection anonymous once
+    /// Like [`Self::authenticate_in`], but [`ConnectionLimiter::recheck`] makes the connection anonymous once
     /// `is_valid` returns false. That function must be cheap, and must not own this permit.
     pub fn authenticate_while(
         self: &Arc<Self>,
@@ -369,7 +369,7 @@ impl Permit {
         if self.authenticate_in(tenant, principal)
             && check.replace(Check(Arc::new(is_valid))).is_none()
         {
-            self.budget.0.tables.lock().rechecks.permits.insert(self.id, Arc::downgrade(self));
+            self.limiter.0.tables.lock().rechecks.permits.insert(self.id, Arc::downgrade(self));
         }
     }
 
@@ -378,13 +378,13 @@ impl Permit {
         self.is_authenticated.load(Ordering::Relaxed)
     }
 
-    /// Moves the connection to the budget `to`, as an anonymous one of the same source. This permit
+    /// Moves the connection to the limiter `to`, as an anonymous one of the same source. This permit
     /// no longer counts afterwards, even if `to` refuses the connection.
     ///
     /// # Errors
     /// The connection must be closed: it was evicted, or `to` has no room.
-    pub fn transfer(&self, to: &Budget) -> Result<Self, Refusal> {
-        let mut tables = self.budget.0.tables.lock();
+    pub fn transfer(&self, to: &ConnectionLimiter) -> Result<Self, Refusal> {
+        let mut tables = self.limiter.0.tables.lock();
         let source = tables.ledger.source(self.id).ok_or(Refusal::Connections)?;
         tables.ledger.remove(self.id);
         drop(tables);
@@ -407,7 +407,7 @@ impl Permit {
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        let mut tables = self.budget.0.tables.lock();
+        let mut tables = self.limiter.0.tables.lock();
         // The connection may have lasted for weeks, and its client reconnects now.
         if self.is_authenticated() {
             self.prefer_source(&mut tables);

@@ -1,4 +1,4 @@
-//! Limits of a budget, and the errors that they cause.
+//! Connection limits of a listener, and the errors that they cause.
 
 /// Maximum numbers of connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
