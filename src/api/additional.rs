@@ -107,7 +107,7 @@ impl ApiState {
             additional: Some(Arc::new(additional)),
             clock: self.clock.clone(),
             limits: Arc::clone(&self.limits),
-            response_budget: Some(self.limits.response_budget(id)),
+            response_limit: Some(self.limits.response_limit(id)),
             ..own
         }
     }

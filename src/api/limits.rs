@@ -1,5 +1,5 @@
 //! Limits that result in status 429. With valid credentials, each caller has separate limits, so
-//! that no caller can lock out another. The callers of an additional tailnet share one budget for
+//! that no caller can lock out another. The callers of an additional tailnet share one memory limit for
 //! [`responses`].
 
 mod bodies;
@@ -30,7 +30,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
 use self::responses::{Charge, Ledger};
-pub(super) use self::responses::{Recipient, ResponseBudget};
+pub(super) use self::responses::{Recipient, ResponseLimit};
 use super::error::{ApiError, ErrorKind};
 
 /// Maximum number of unfinished requests of a caller, each of which holds a body in memory.
@@ -112,7 +112,7 @@ impl<T> AsRef<[u8]> for GuardedBytes<T> {
 /// Limits of the APIs of a replica.
 pub struct ApiLimits {
     callers: Mutex<HashMap<String, Weak<Slots>>>,
-    response_budgets: Mutex<HashMap<TailnetId, Weak<Mutex<Ledger>>>>,
+    response_limits: Mutex<HashMap<TailnetId, Weak<Mutex<Ledger>>>>,
     sources: KeyedRateLimiter<Option<IpAddr>>,
     metrics: ApiMetrics,
 }
@@ -130,7 +130,7 @@ impl Default for ApiLimits {
     fn default() -> Self {
         Self {
             callers: Mutex::default(),
-            response_budgets: Mutex::default(),
+            response_limits: Mutex::default(),
             sources: KeyedRateLimiter::new(UNKNOWN_CREDENTIALS),
             metrics: ApiMetrics::default(),
         }

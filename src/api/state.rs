@@ -17,7 +17,7 @@ use tokio::sync::Mutex;
 
 use super::additional::{Additional, Operator};
 use super::error::{ApiError, ErrorKind};
-use super::limits::{ApiLimits, ResponseBudget};
+use super::limits::{ApiLimits, ResponseLimit};
 use crate::v1::inventory::Chunks;
 use crate::v1::node_list::NodeList;
 
@@ -52,7 +52,7 @@ pub struct ApiState {
     /// Limits of the callers.
     pub limits: Arc<ApiLimits>,
     /// Only an additional tailnet has one.
-    pub(super) response_budget: Option<ResponseBudget>,
+    pub(super) response_limit: Option<ResponseLimit>,
     /// Keys of the issuers of federated identities.
     pub issuers: Arc<Issuers>,
     pub(super) node_list: NodeList,
@@ -78,7 +78,7 @@ impl ApiState {
             oidc: Reloadable::default(),
             server_url: Arc::default(),
             limits: Arc::default(),
-            response_budget: None,
+            response_limit: None,
             issuers: Arc::new(Issuers::new(Arc::new(IssuerTransport(webhooks.downloader())))),
             node_list: NodeList::default(),
             inventory: Arc::default(),

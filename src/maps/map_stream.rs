@@ -12,8 +12,8 @@
 
 mod account_notice;
 mod batch;
-mod budget_findings;
 mod compute_limit;
+mod cost_findings;
 mod driver;
 mod duplicates;
 mod feed;
@@ -46,8 +46,8 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use self::budget_findings::BudgetFindings;
 use self::compute_limit::ComputeLimit;
+use self::cost_findings::CostFindings;
 use self::driver::{Driver, StreamContext};
 
 pub use self::driver::{FrameSink, SinkError};
@@ -81,7 +81,7 @@ struct Inner {
     /// Registries of all tailnets on this replica.
     registries: Registries,
     one_shots: OneShots,
-    budget_findings: BudgetFindings,
+    cost_findings: CostFindings,
     tasks: Tasks,
 }
 
@@ -164,7 +164,7 @@ impl MapStreams {
             registry,
             registries,
             one_shots: OneShots::default(),
-            budget_findings: BudgetFindings::default(),
+            cost_findings: CostFindings::default(),
             tasks: Tasks::new("map streams", tasks),
         };
         Self { inner: Arc::new(inner) }
@@ -231,17 +231,17 @@ impl MapStreams {
         self.inner.context.feed.netmap_input()
     }
 
-    /// Returns the last known findings about the budgets of the policy in force, and updates them in
+    /// Returns the last known findings about the cost limits of the policy in force, and updates them in
     /// the background.
-    pub fn budget_findings(&self) -> Vec<Finding> {
+    pub fn cost_findings(&self) -> Vec<Finding> {
         let input = self.newest_netmap_input();
         let Some(version) = input.state.policy().map(|policy| policy.version) else {
             return Vec::new();
         };
         let cpu = self.inner.context.cluster.cpu().clone();
         let input_version = input.version();
-        let search = move || budget_findings::search(&input);
-        self.inner.budget_findings.get(version, input_version, cpu, search)
+        let search = move || cost_findings::search(&input);
+        self.inner.cost_findings.get(version, input_version, cpu, search)
     }
 
     /// Returns the input of netmaps as of this log index of a change or later; `None` when the

@@ -18,7 +18,7 @@ use crate::caller::Caller;
 use crate::state::ApiState;
 
 impl ApiState {
-    /// Buffers the body of an expensive request, and returns its share in the tailnet's budget.
+    /// Buffers the body of an expensive request, and returns its share in the tailnet's memory limit.
     /// If the body is too long or incomplete, the handler gets an error when it reads it.
     pub(crate) async fn receive_body(
         &self,

@@ -1,4 +1,4 @@
-//! Budget for the responses of an additional tailnet that its clients have not read yet.
+//! Memory limit for the responses of an additional tailnet that its clients have not read yet.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -32,9 +32,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Bytes that the large responses of a tailnet may occupy until they are sent. Clones share them.
 #[derive(Clone)]
-pub(crate) struct ResponseBudget(Arc<Mutex<Ledger>>);
+pub(crate) struct ResponseLimit(Arc<Mutex<Ledger>>);
 
-/// Charges of a budget, oldest first.
+/// Charges against a limit, oldest first.
 #[derive(Default)]
 pub(super) struct Ledger {
     entries: BTreeMap<u64, Entry>,
@@ -68,7 +68,7 @@ impl Ledger {
     }
 }
 
-/// Share in a budget, until it is dropped or evicted.
+/// Share in a limit, until it is dropped or evicted.
 pub(crate) struct Charge {
     ledger: Arc<Mutex<Ledger>>,
     id: u64,
@@ -95,32 +95,32 @@ impl Recipient {
 }
 
 impl ApiLimits {
-    /// Returns the budget of a tailnet. Unread responses keep it while the tailnet's services restart.
-    pub(crate) fn response_budget(&self, id: TailnetId) -> ResponseBudget {
-        let mut budgets = self.response_budgets.lock();
-        if let Some(ledger) = budgets.get(&id).and_then(Weak::upgrade) {
-            return ResponseBudget(ledger);
+    /// Returns the limit of a tailnet. Unread responses keep it while the tailnet's services restart.
+    pub(crate) fn response_limit(&self, id: TailnetId) -> ResponseLimit {
+        let mut limits = self.response_limits.lock();
+        if let Some(ledger) = limits.get(&id).and_then(Weak::upgrade) {
+            return ResponseLimit(ledger);
         }
-        budgets.retain(|_, ledger| ledger.strong_count() > 0);
+        limits.retain(|_, ledger| ledger.strong_count() > 0);
         let ledger = Arc::new(Mutex::new(Ledger::default()));
-        budgets.insert(id, Arc::downgrade(&ledger));
-        ResponseBudget(ledger)
+        limits.insert(id, Arc::downgrade(&ledger));
+        ResponseLimit(ledger)
     }
 }
 
 impl ApiState {
-    /// Charges the responses of routes outside the API to the same budget as the API's.
+    /// Charges the responses of routes outside the API to the same limit as the API's.
     pub fn limit_responses(&self, routes: Router) -> Router {
-        if self.response_budget.is_none() {
+        if self.response_limit.is_none() {
             return routes;
         }
         routes.layer(from_fn_with_state(self.clone(), run_and_charge))
     }
 
-    /// Takes `length` bytes from the budget, and closes the connections of the oldest charges if it
+    /// Counts `length` bytes towards the limit, and closes the connections of the oldest charges if it
     /// is full. Returns `None` if the bytes are free.
     pub(super) fn reserve(&self, recipient: &Recipient, length: u64) -> Option<Charge> {
-        let ResponseBudget(ledger) = self.response_budget.as_ref()?;
+        let ResponseLimit(ledger) = self.response_limit.as_ref()?;
         let connection = recipient.0.as_ref().filter(|_| length > SMALL_RESPONSE_BYTES)?;
         // A response of any size fits, and leaves room for others.
         let bytes = length.min(RESPONSE_BYTES_MAX / 2);
@@ -134,7 +134,7 @@ impl ApiState {
         Some(Charge { ledger: Arc::clone(ledger), id, _watcher: watcher })
     }
 
-    /// Charges a response to the budget until its bytes are freed. A stream of unknown length is
+    /// Charges a response to the limit until its bytes are freed. A stream of unknown length is
     /// free, because it is produced as the client reads.
     pub(crate) fn charge(&self, recipient: &Recipient, response: Response) -> Response {
         let Some(charge) = self.reserve(recipient, known_length(&response).unwrap_or(0)) else {
@@ -237,14 +237,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_full_budget_does_not_refuse_or_disconnect_an_operator() {
+    async fn a_reached_limit_does_not_refuse_or_disconnect_an_operator() {
         let first = TestTailnet::new().await;
         let api = additional_api(&first).await;
-        let _unread = fill_budget(&api).await;
+        let _unread = reach_limit(&api).await;
         let (operator, mut request) = connect();
         request.extensions_mut().insert(Operator("ann".to_owned()));
         let preview = get_page(&api, 1 << 20, request).await;
-        let _more = fill_budget(&api).await;
+        let _more = reach_limit(&api).await;
         assert_eq!(preview.status(), StatusCode::OK);
         assert!(!closes(&operator).await);
     }
@@ -255,7 +255,7 @@ mod tests {
         let api = additional_api(&first).await;
         let (stalled, request) = connect();
         let _unread = get_page(&api, 1 << 20, request).await;
-        let _more = fill_budget(&api.for_tailnet(api.clone())).await;
+        let _more = reach_limit(&api.for_tailnet(api.clone())).await;
         assert!(closes(&stalled).await);
     }
 
@@ -306,7 +306,7 @@ mod tests {
         assert!(api.buffer(&recipient, unfinished_body(101), 100).await.is_none());
         let mut buffering = Box::pin(api.buffer(&recipient, unfinished_body(1 << 20), 2 << 20));
         assert!(timeout(Duration::from_secs(2), &mut buffering).await.is_err());
-        let _unread = fill_budget(&api).await;
+        let _unread = reach_limit(&api).await;
         assert!(closes(&stalled).await);
     }
 
@@ -315,7 +315,7 @@ mod tests {
         Body::from_stream(start.chain(stream::pending()))
     }
 
-    async fn fill_budget(api: &ApiState) -> [Response; 2] {
+    async fn reach_limit(api: &ApiState) -> [Response; 2] {
         [get_page(api, 64 << 20, connect().1).await, get_page(api, 64 << 20, connect().1).await]
     }
 

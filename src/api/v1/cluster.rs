@@ -76,7 +76,7 @@ async fn status(call: Call, _: Path<0>, _: NoBody) -> ApiResult<ClusterReport> {
 pub async fn cluster_report(cluster: &Cluster, streams: &MapStreams) -> ClusterReport {
     let mut report = cluster.report();
     nodes::add_findings(&mut report, streams);
-    report.add_findings(streams.budget_findings());
+    report.add_findings(streams.cost_findings());
     report.add_findings(dns::warnings(cluster).await);
     let unrouted = dns::record_notice(&streams.config().dns, &cluster.state())
         .filter(|notice| !report.notices.iter().any(|known| known.ends_with(notice.as_str())));

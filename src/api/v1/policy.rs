@@ -93,8 +93,8 @@ async fn current(call: Call, _: Path<0>, _: RawBody<NoBody>) -> ApiResult<Respon
     let reading = call.policy(&state).await;
     let engine = Arc::clone(&call.streams().newest_netmap_input().engine);
     let warnings = run_blocking(move || {
-        let of_budgets = engine.omissions().into_iter().chain(engine.budget_warning());
-        Vec::from_iter(of_budgets.chain(reading.warnings().lines()))
+        let of_cost = engine.omissions().into_iter().chain(engine.cost_warning());
+        Vec::from_iter(of_cost.chain(reading.warnings().lines()))
     })
     .await?;
     Ok(with_etag(policy, warnings))

@@ -44,7 +44,7 @@ impl NetmapInput {
         self.can_outlast_within(request, &Meter::new("compared_bytes", COMPARED_BYTES_MAX))
     }
 
-    /// Beyond the budget, filters are assumed to differ, so that no warning is lost.
+    /// Beyond the work limit, filters are assumed to differ, so that no warning is lost.
     fn can_outlast_within(&self, request: u64, meter: &Meter) -> bool {
         let Some((user, _)) = self.state.access_request(request) else {
             return false;

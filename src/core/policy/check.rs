@@ -20,7 +20,7 @@ use self::run_tests::Outcome;
 pub(crate) use self::run_tests::tested;
 pub use self::unmatched::{UnmatchedRule, unmatched_rules};
 use super::attributes::{DISABLE_HYBRID_HANDSHAKES, disables_hybrid_handshakes, harm, risk};
-use super::budget::admission::admit;
+use super::cost_limits::admission::admit;
 use super::document::{Document, Text, tag_warning};
 use super::engine::Engine;
 use super::funnel::funnel_warnings;

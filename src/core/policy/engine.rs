@@ -18,7 +18,7 @@ use ipnet::IpNet;
 
 pub use self::potential::{Holder, Identity, Opening, StandIn};
 pub use self::reach::FailedPostures;
-use super::budget::allowance::Allowance;
+use super::cost_limits::allowance::Allowance;
 use super::document::Document;
 use super::funnel::Funnel;
 use super::login::LoginDecision;
@@ -352,7 +352,7 @@ impl Engine {
         }
     }
 
-    /// Returns the packet filter of a node, as far as it fits the budget.
+    /// Returns the packet filter of a node, as far as it fits the cost limit.
     pub fn filter(&self, node: NodeId) -> Vec<FilterRule> {
         self.write_filter(node, false)
     }
@@ -381,7 +381,7 @@ impl Engine {
         filter
     }
 
-    /// Returns the SSH policy of a node, as far as it fits the budget.
+    /// Returns the SSH policy of a node, as far as it fits the cost limit.
     pub fn ssh_policy(&self, node: NodeId) -> SshPolicy {
         let index = self.table.index(node);
         index.map_or_else(SshPolicy::default, |index| {

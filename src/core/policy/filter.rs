@@ -13,7 +13,7 @@ use ipnet::IpNet;
 
 pub(crate) use self::demands::demands;
 use self::sources::{Sources, is_empty, texts};
-use super::budget::allowance::Allowance;
+use super::cost_limits::allowance::Allowance;
 use super::node_table::NodeTable;
 use super::plan::{Caps, Connections, Plan, Rule, SourceNo, Target};
 use crate::node_table::policy_node::PolicyNode;

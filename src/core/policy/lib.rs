@@ -9,8 +9,8 @@
 
 mod applications;
 mod attributes;
-mod budget;
 mod check;
+mod cost_limits;
 mod difference;
 mod document;
 mod engine;

@@ -13,7 +13,7 @@ use ipnet::IpNet;
 use crate::filter::source_sets::{exclude, parse};
 use crate::sets::address_set::AddressSet;
 
-/// Maximum number of entries that one filter gains because its ranges are split. The budget of a
+/// Maximum number of entries that one filter gains because its ranges are split. The cost limit of a
 /// filter does not count them.
 const ADDED_ENTRIES_MAX: usize = 100_000;
 

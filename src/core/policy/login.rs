@@ -16,8 +16,8 @@ use hydrascale_types::tailcfg::{
     SshAction, SshPolicy, SshPrincipal, SshRecorderFailureAction, SshRule as WireRule,
 };
 
-use super::budget::allowance::Allowance;
-use super::budget::share::Share;
+use super::cost_limits::allowance::Allowance;
+use super::cost_limits::share::Share;
 use super::document::localpart_domain;
 use super::node_table::NodeTable;
 use super::plan::Plan;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use hydrascale_state::{Node, Service, State};
 use hydrascale_types::NodeId;
 
-use super::budget::RuleId;
+use super::cost_limits::RuleId;
 use super::document::{Document, Names};
 use super::funnel::IngressTags;
 use super::plan::{Caps, Connections, SourceNo};

@@ -3,8 +3,8 @@
 mod appearance;
 mod attributes;
 mod bounds;
-mod budgets;
 mod checks;
+mod cost_limits;
 mod effects;
 mod email_case;
 mod exit_nodes;

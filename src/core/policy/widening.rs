@@ -7,8 +7,8 @@ use std::rc::Rc;
 
 use hydrascale_types::Meter;
 
-use crate::budget::RuleId;
-use crate::budget::admission::Omitted;
+use crate::cost_limits::RuleId;
+use crate::cost_limits::admission::Omitted;
 use crate::document::{Document, Names};
 use crate::explain::access::services::{Services, capability_names, short_name};
 use crate::plan::normalized_rule::normalized_rules;

@@ -23,7 +23,7 @@ pub use self::funnel::{FUNNEL_INGRESS, FunnelPorts};
 pub use self::go_bool::parse_go_bool;
 pub use self::ids::{NodeId, RegionId, TailnetId, UserId};
 pub use self::keys::{DiscoKey, KeyParseError, LockKey, MachineKey, MachinePrivateKey, NodeKey};
-pub use self::meter::{Meter, OverBudget};
+pub use self::meter::{LimitExceeded, Meter};
 pub use self::release::Release;
 
 /// Maximum length of a policy, in bytes. A policy of 1,000 rules has about 100 KB. With its

@@ -7,16 +7,16 @@ use std::fmt::Display;
 /// gets the same count for the same input.
 #[derive(Clone, Debug)]
 pub struct Meter {
-    budget: &'static str,
+    name: &'static str,
     limit: u64,
     usage: Cell<u64>,
 }
 
 impl Meter {
-    /// Creates a meter. `budget` is the name of the limit in refusals and metrics, and includes
+    /// Creates a meter. `name` identifies the limit in refusals and metrics, and includes
     /// the unit, as in `entry_steps`.
-    pub const fn new(budget: &'static str, limit: u64) -> Self {
-        Self { budget, limit, usage: Cell::new(0) }
+    pub const fn new(name: &'static str, limit: u64) -> Self {
+        Self { name, limit, usage: Cell::new(0) }
     }
 
     /// Adds `amount` to the usage, even if that exceeds the limit.
@@ -28,13 +28,13 @@ impl Meter {
     ///
     /// # Errors
     /// Fails if the usage now exceeds the limit. `responsible` is formatted only in that case.
-    pub fn charge(&self, amount: usize, responsible: impl Display) -> Result<(), OverBudget> {
+    pub fn charge(&self, amount: usize, responsible: impl Display) -> Result<(), LimitExceeded> {
         self.add(amount);
         if !self.is_exceeded() {
             return Ok(());
         }
-        Err(OverBudget {
-            budget: self.budget,
+        Err(LimitExceeded {
+            name: self.name,
             usage: self.usage(),
             limit: self.limit,
             responsible: responsible.to_string(),
@@ -52,12 +52,12 @@ impl Meter {
     }
 }
 
-/// Refusal of an input that needs more than a budget allows.
+/// Refusal of an input that needs more than a limit allows.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{responsible} exceeds the {budget} budget: usage {usage}, limit {limit}")]
-pub struct OverBudget {
-    /// Name of the budget, such as `entry_steps`.
-    pub budget: &'static str,
+#[error("{responsible} exceeds the {name} limit: usage {usage}, limit {limit}")]
+pub struct LimitExceeded {
+    /// Name of the limit, such as `entry_steps`.
+    pub name: &'static str,
     /// Usage at the point where the computation stopped.
     pub usage: u64,
     /// Highest allowed usage.
@@ -71,12 +71,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_names_the_budget_the_usage_and_the_object() {
+    fn a_refusal_names_the_limit_the_usage_and_the_object() {
         let meter = Meter::new("policy_steps", 10);
         assert_eq!(meter.charge(10, "grants[0]"), Ok(()));
         assert_eq!(
             meter.charge(2, "grants[1]").unwrap_err().to_string(),
-            "grants[1] exceeds the policy_steps budget: usage 12, limit 10"
+            "grants[1] exceeds the policy_steps limit: usage 12, limit 10"
         );
     }
 }

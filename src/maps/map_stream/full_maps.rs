@@ -30,10 +30,10 @@ pub(super) const FRESH_TIME_MAX: Duration = Duration::from_secs(5);
 /// Time for which full maps may be built from one state although nothing changed: they contain the
 /// current time.
 const STATE_AGE_MAX: Duration = Duration::from_secs(5);
-/// Budget for fresh frames, in bytes: a netmap of 10,000 peers takes 2 MB compressed, 8 MB
+/// Memory limit for fresh frames, in bytes: a netmap of 10,000 peers takes 2 MB compressed, 8 MB
 /// otherwise.
 const FRESH_BYTES_MAX: u32 = 128 * 1024 * 1024;
-/// Budget for frames of slow clients, in bytes: a hundred netmaps of the largest tailnet on slow
+/// Memory limit for frames of slow clients, in bytes: a hundred netmaps of the largest tailnet on slow
 /// links.
 pub(super) const SLOW_BYTES_MAX: u32 = 256 * 1024 * 1024;
 /// Minimum average rate of a slow client, in bytes per second: the rate of the slowest mobile
@@ -166,7 +166,7 @@ impl<'a> Slot<'a> {
         self.permit = None;
     }
 
-    /// Moves a full map that is still being sent to the budget for slow clients; `None` if that is
+    /// Moves a full map that is still being sent to the memory for slow clients; `None` if that is
     /// exhausted.
     pub(super) fn release(mut self) -> Option<SlowFrame<'a>> {
         self.full_maps.metrics.bound_hit(Bound::PlaceTime);
@@ -181,10 +181,10 @@ impl Drop for Slot<'_> {
     }
 }
 
-/// Memory budgets for full maps in transmission. A frame counts until its client has received all
+/// Memory limits for full maps in transmission. A frame counts until its client has received all
 /// of it. At first it counts as fresh; fresh frames are released within seconds. The frame of a
-/// slow client moves to a separate budget, so that slow clients never delay fast ones. If that
-/// budget is exhausted, the client is disconnected.
+/// slow client moves to separate memory, so that slow clients never delay fast ones. If that
+/// memory is exhausted, the client is disconnected.
 struct FrameMemory {
     fresh: Semaphore,
     slow: Semaphore,
@@ -214,7 +214,7 @@ impl FrameMemory {
 
     /// Waits until memory for a frame of `len` bytes is available.
     async fn reserve(&self, len: usize) -> FreshFrame<'_> {
-        // A frame larger than the budget takes all of it.
+        // A frame larger than the limit takes all of it.
         let len = u32::try_from(len).map_or(FRESH_BYTES_MAX, |len| len.min(FRESH_BYTES_MAX));
         let permit = match self.fresh.try_acquire_many(len) {
             Ok(permit) => Some(permit),
@@ -226,7 +226,7 @@ impl FrameMemory {
         FreshFrame { len, _permit: permit }
     }
 
-    /// Moves a frame to the budget for slow clients; `None` if that is exhausted.
+    /// Moves a frame to the memory for slow clients; `None` if that is exhausted.
     fn move_to_slow(&self, fresh: FreshFrame<'_>) -> Option<SlowFrame<'_>> {
         let len = fresh.len;
         match self.slow.try_acquire_many(len) {

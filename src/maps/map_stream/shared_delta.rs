@@ -16,8 +16,8 @@ use super::once_map::OnceMap;
 pub(super) struct SharedDelta {
     delta: Delta,
     audience: Audience,
-    /// True if computing the audience exceeded its budget.
-    pub(super) is_over_budget: bool,
+    /// True if computing the audience exceeded its work limit.
+    pub(super) is_over_limit: bool,
     groups: OnceMap<Group, Arc<Common>>,
     /// The values of `groups` by plan: many groups have equal plans.
     commons: OnceMap<DeltaPlan, Arc<Common>>,
@@ -34,11 +34,11 @@ struct Common {
 impl SharedDelta {
     /// Computes the audience, which can take as long as the delta.
     pub(super) fn new(delta: Delta) -> Self {
-        let meter = Audience::budget();
+        let meter = Audience::meter();
         let audience = delta.audience_within(&meter);
         Self {
             audience,
-            is_over_budget: meter.is_exceeded(),
+            is_over_limit: meter.is_exceeded(),
             delta,
             groups: OnceMap::default(),
             commons: OnceMap::default(),

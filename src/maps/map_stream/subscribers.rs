@@ -108,7 +108,7 @@ impl Subscribers {
 
     /// Sends an item to its audience.
     pub(super) fn send(&self, item: &Item) {
-        if matches!(item, Item::Delta(delta) if delta.is_over_budget) {
+        if matches!(item, Item::Delta(delta) if delta.is_over_limit) {
             self.metrics.bound_hit(Bound::AudienceSteps);
         }
         let audience = match item {

@@ -30,8 +30,8 @@ pub enum Audience {
 }
 
 impl Audience {
-    /// Returns a meter with the budget for computing one audience.
-    pub const fn budget() -> Meter {
+    /// Returns a meter with the work limit for computing one audience.
+    pub const fn meter() -> Meter {
         Meter::new("audience_steps", STEPS_MAX)
     }
 
@@ -47,7 +47,7 @@ impl Audience {
 impl Delta {
     /// Computes the audience. The netmap of every other viewer is equal in both inputs.
     pub fn audience(&self) -> Audience {
-        self.audience_within(&Audience::budget())
+        self.audience_within(&Audience::meter())
     }
 
     /// Like [`Self::audience`]. If `meter` is exceeded, the result has more viewers than necessary.

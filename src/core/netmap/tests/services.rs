@@ -212,7 +212,7 @@ fn a_drained_host_is_routed_to_another_one() {
 }
 
 #[test]
-fn viewers_beyond_the_budget_count_as_rerouted_without_a_comparison() {
+fn viewers_beyond_the_work_limit_count_as_rerouted_without_a_comparison() {
     let mut net = tailnet();
     net.take_delta();
     let before = net.netmap_input();

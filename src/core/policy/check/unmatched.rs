@@ -11,7 +11,7 @@ use hydrascale_syntax::Position;
 use hydrascale_types::Meter;
 
 use self::ends::{End, Ends};
-use crate::budget::RuleId;
+use crate::cost_limits::RuleId;
 use crate::document::{Acl, Document, Grant, SshRule};
 use crate::engine::Engine;
 use crate::explain::Connection;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hydrascale_types::{Meter, NodeId, UserId};
 
 use super::Engine;
-use crate::budget::strings_bytes;
+use crate::cost_limits::strings_bytes;
 use crate::explain::FailedPosture;
 use crate::node_table::policy_node::PolicyNode;
 use crate::plan::term::Term;

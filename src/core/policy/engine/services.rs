@@ -8,7 +8,7 @@ use hydrascale_types::tailcfg::{CapGrant, CapMap, FilterRule};
 use serde_json::{Map, Value, json};
 
 use super::Engine;
-use crate::budget::allowance::Allowance;
+use crate::cost_limits::allowance::Allowance;
 use crate::filter::port_ranges;
 use crate::filter::source_sets::exclude_sources;
 use crate::filter::sources::texts;

@@ -6,7 +6,7 @@ use hydrascale_syntax::Position;
 use hydrascale_types::tailcfg::PortRange;
 
 use super::report::RuleKind;
-use crate::budget::RuleId;
+use crate::cost_limits::RuleId;
 use crate::document::{Acl, Document, Grant, SshRule};
 use crate::login::RECORDER_PORT;
 use crate::plan::Caps;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use super::sources::is_empty;
 use super::{FilterInput, Subject};
-use crate::budget::allowance::{Demand, Listing};
-use crate::budget::{ENTRY_BYTES, RULE_BYTES, RuleId, caps_bytes, product};
+use crate::cost_limits::allowance::{Demand, Listing};
+use crate::cost_limits::{ENTRY_BYTES, RULE_BYTES, RuleId, caps_bytes, product};
 use crate::engine::Engine;
 use crate::plan::term::TermNo;
 use crate::plan::{Caps, Connections, Rule, SourceNo, Target};

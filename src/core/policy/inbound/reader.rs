@@ -9,8 +9,8 @@ use hydrascale_types::tailcfg::{FilterRule, PortRange, SshPolicy};
 
 use super::source_list::{ListPart, SourceList};
 use super::{Admission, ENTRY_STEPS, Inbound, Services, Sources};
-use crate::budget::allowance::LIST_REFERENCE;
-use crate::budget::caps_bytes;
+use crate::cost_limits::allowance::LIST_REFERENCE;
+use crate::cost_limits::caps_bytes;
 use crate::engine::Engine;
 use crate::explain::access::services::capability_names;
 use crate::filter::source_sets::parse;

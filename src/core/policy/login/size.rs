@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::LoginRule;
-use crate::budget::allowance::{Demand, Listing};
-use crate::budget::{ENTRY_BYTES, PRINCIPAL_BYTES, RULE_BYTES, product, strings_bytes};
+use crate::cost_limits::allowance::{Demand, Listing};
+use crate::cost_limits::{ENTRY_BYTES, PRINCIPAL_BYTES, RULE_BYTES, product, strings_bytes};
 use crate::engine::Engine;
 use crate::node_table::NodeTable;
 use crate::recorders::RECORDERS_MAX;

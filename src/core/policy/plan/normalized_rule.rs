@@ -5,8 +5,8 @@ use std::sync::Arc;
 use hydrascale_types::tailcfg::PortRange;
 
 use super::{Caps, Connections};
-use crate::budget::RuleId;
-use crate::budget::admission::Omitted;
+use crate::cost_limits::RuleId;
+use crate::cost_limits::admission::Omitted;
 use crate::document::{Acl, Document, Grant, SshRule};
 use crate::login::RECORDER_PORT;
 use crate::selector::{Autogroup, LocatedSelector, Selector};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::Selector;
 use super::resolved_terms::{ResolvedTerm, resolve};
-use crate::budget::admission::Omitted;
+use crate::cost_limits::admission::Omitted;
 use crate::engine::Engine;
 use crate::node_table::NodeTable;
 use crate::plan::term::{Term, TermNo};

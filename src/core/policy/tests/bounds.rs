@@ -158,7 +158,7 @@ fn many_rules_over_a_large_ipset_are_refused_before_they_are_compiled() {
         ),
     ] {
         let why = check_error(&policy);
-        assert!(why.contains("exceeds the netmap_bytes budget"), "{why}");
+        assert!(why.contains("exceeds the netmap_bytes limit"), "{why}");
         // A policy that is in force must not be closed by this limit.
         assert!(Document::parse(&policy.to_string(), &PolicyUsers::default()).is_ok());
     }
@@ -178,7 +178,7 @@ fn many_rules_with_many_default_postures_are_refused() {
         "defaultSrcPosture": vec!["posture:a"; 2_000],
         "grants": Vec::from_iter((1..2_000).map(rule)),
     }));
-    assert!(why.contains("exceeds the compile_bytes budget"), "{why}");
+    assert!(why.contains("exceeds the compile_bytes limit"), "{why}");
 }
 
 #[test]

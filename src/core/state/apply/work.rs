@@ -87,7 +87,7 @@ impl Work {
         let Some((name, meter)) = &self.operation else { return Ok(()) };
         meter.charge(0, name).map_err(|over| {
             let reason =
-                reason::operation_too_large(over.responsible, over.budget, over.usage, over.limit);
+                reason::operation_too_large(over.responsible, over.name, over.usage, over.limit);
             refuse(RefusalCode::Precondition, reason)
         })
     }

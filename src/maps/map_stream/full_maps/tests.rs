@@ -1,4 +1,4 @@
-//! Tests of the memory budgets and of shared pages.
+//! Tests of the memory limits and of shared pages.
 
 use hydrascale_netmap::testing::Netmaps;
 

@@ -7,8 +7,8 @@ use hydrascale_types::tailcfg::SshRule;
 
 use super::effort::RANGE_STEPS;
 use super::{TestError, TestRunner, matched_nodes};
-use crate::budget::allowance::Allowance;
-use crate::budget::{NETMAP_BYTES, PRINCIPAL_BYTES};
+use crate::cost_limits::allowance::Allowance;
+use crate::cost_limits::{NETMAP_BYTES, PRINCIPAL_BYTES};
 use crate::document::{SshTest, Text};
 use crate::login;
 use crate::selector::resolved_terms::ResolvedTerm;

@@ -10,7 +10,7 @@ use super::hosts::HostResolver;
 use super::permits::{Permit, Spellings, named_term};
 use super::region::Region;
 use super::services::{Services, short_name};
-use crate::budget::RuleId;
+use crate::cost_limits::RuleId;
 use crate::engine::Engine;
 use crate::plan::term::TermNo;
 

@@ -7,7 +7,7 @@ use hydrascale_types::Meter;
 use super::super::rules::OpenPorts;
 use super::region::Owners;
 use super::services::{Services, capability_names};
-use crate::budget::{RuleId, caps_bytes};
+use crate::cost_limits::{RuleId, caps_bytes};
 use crate::document::Document;
 use crate::engine::Engine;
 use crate::login::LoginRule;

@@ -27,7 +27,7 @@ use crate::sets::node_set::NodeSet;
 /// Maximum work of a report: a few seconds.
 const STEPS_MAX: u64 = 50_000_000;
 
-/// Subject of the message about an exceeded budget.
+/// Subject of the message about an exceeded cost limit.
 const REPORT: &str = "the report";
 
 const UNREACHABLE: &str = "the destination has no active node, approved route or service, so no rule currently gives \
@@ -36,7 +36,7 @@ const UNREACHABLE: &str = "the destination has no active node, approved route or
 /// Reports the access at the time `now`. `engine` must be the engine of `state`.
 ///
 /// # Errors
-/// A name in the query is unknown, or the report exceeds a budget.
+/// A name in the query is unknown, or the report exceeds a cost limit.
 pub fn access_report(
     engine: &Engine,
     state: &State,
@@ -49,7 +49,7 @@ pub fn access_report(
 /// Returns what the rules for a group open, even while it has no members.
 ///
 /// # Errors
-/// The result exceeds a budget.
+/// The result exceeds a cost limit.
 pub fn group_access(
     engine: &Engine,
     state: &State,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hydrascale_state::State;
-use hydrascale_types::{Meter, NodeId, OverBudget, UserId};
+use hydrascale_types::{LimitExceeded, Meter, NodeId, UserId};
 
 use super::super::permits::{LOOKUP_STEPS, named_term};
 use super::super::region::Hosts;
@@ -78,7 +78,7 @@ impl<'a> Holders<'a> {
     pub(super) fn grant_requests(
         &mut self,
         sources: impl Iterator<Item = TermNo>,
-    ) -> Result<(), OverBudget> {
+    ) -> Result<(), LimitExceeded> {
         let (engine, state) = (self.engine, self.state);
         let mut selectors = BTreeSet::new();
         selectors.extend(sources.filter_map(|term| Some(named_term(engine, term)?.0)));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use hydrascale_proto::state::v1::AccessState;
 use hydrascale_state::{State, User};
-use hydrascale_types::{Meter, NodeId, OverBudget, Timestamp};
+use hydrascale_types::{LimitExceeded, Meter, NodeId, Timestamp};
 use ipnet::IpNet;
 
 use super::super::list::HostsReport;
@@ -15,7 +15,7 @@ use super::super::region::{Hosts, Owners, Set as _};
 use super::holders::{Holder, Membership};
 use super::selection::Selection;
 use super::{HolderKind, REPORT, ReportRow, Tenure};
-use crate::budget::strings_bytes;
+use crate::cost_limits::strings_bytes;
 use crate::document::localpart_domain;
 use crate::engine::Engine;
 use crate::explain::Connection;
@@ -89,7 +89,7 @@ impl<'a> Rows<'a> {
         term: TermNo,
         reached: &Arc<Hosts>,
         holders: &BTreeMap<Holder, Membership>,
-    ) -> Result<(), OverBudget> {
+    ) -> Result<(), LimitExceeded> {
         self.steps.charge(holders.len(), REPORT)?;
         let Some((source, postures)) =
             named_term(self.engine, term).filter(|_| !holders.is_empty() && !reached.is_empty())

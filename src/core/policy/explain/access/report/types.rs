@@ -1,6 +1,6 @@
 //! The query and the result of an access report, as the API has them.
 
-use hydrascale_types::{OverBudget, Timestamp};
+use hydrascale_types::{LimitExceeded, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::explain::ExplainErrorReason;
@@ -104,13 +104,13 @@ pub enum ReportError {
     /// A name or port of the query is invalid.
     #[error(transparent)]
     Query(#[from] ExplainErrorReason),
-    /// The report exceeds a budget.
+    /// The report exceeds a cost limit.
     #[error("{0}; narrow it with a destination, a port, a user or a group")]
-    TooLarge(OverBudget),
+    TooLarge(LimitExceeded),
 }
 
-impl From<OverBudget> for ReportError {
-    fn from(over: OverBudget) -> Self {
+impl From<LimitExceeded> for ReportError {
+    fn from(over: LimitExceeded) -> Self {
         Self::TooLarge(over)
     }
 }

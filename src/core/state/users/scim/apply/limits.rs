@@ -38,7 +38,7 @@ impl Txn<'_> {
             meter.charge(claimed.max(stored), "PutScimGroup").map_err(|over| {
                 let reason = reason::operation_too_large(
                     over.responsible,
-                    over.budget,
+                    over.name,
                     over.usage,
                     over.limit,
                 );

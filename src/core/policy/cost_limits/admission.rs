@@ -8,7 +8,7 @@ use hydrascale_state::{Service, State};
 use hydrascale_syntax::PolicyError;
 
 use super::cost::{Cost, Counter, access_rules};
-use super::{Budget, COMPILE_BYTES, COMPILE_STEPS, Excess, HARD_FACTOR, NETMAP_BYTES, RuleId};
+use super::{COMPILE_BYTES, COMPILE_STEPS, CostLimit, Excess, HARD_FACTOR, NETMAP_BYTES, RuleId};
 use crate::check::tested;
 use crate::document::{Document, SshRule};
 use crate::engine::{Engine, in_force};
@@ -16,11 +16,11 @@ use crate::recorders::names_recorders;
 use crate::selector::Selector;
 use crate::services::HostedService;
 
-/// Part of a cost that counts towards a budget.
+/// Part of a cost that counts towards a cost limit.
 type Amount = fn(&Cost) -> usize;
 
-/// Budgets that a document must fit.
-const BUDGETS: [(Budget, Amount); 3] = [
+/// Cost limits that a document must fit.
+const COST_LIMITS: [(CostLimit, Amount); 3] = [
     (NETMAP_BYTES, |cost| cost.netmap_bytes),
     (COMPILE_BYTES, |cost| cost.bytes),
     (COMPILE_STEPS, |cost| cost.steps),
@@ -59,7 +59,7 @@ impl Usage {
     /// Returns the warning about a policy that is in force although it exceeds a limit.
     pub(crate) fn warning(&self, document: &Document) -> Option<PolicyError> {
         let excess =
-            BUDGETS.into_iter().find_map(|(budget, amount)| self.excess(budget, amount))?;
+            COST_LIMITS.into_iter().find_map(|(limit, amount)| self.excess(limit, amount))?;
         Some(excess.message(document, "changes that increase the usage are refused"))
     }
 
@@ -67,9 +67,9 @@ impl Usage {
         self.0.iter().map(|(_, cost)| amount(cost)).fold(0, usize::saturating_add)
     }
 
-    fn excess(&self, budget: Budget, amount: Amount) -> Option<Excess> {
+    fn excess(&self, limit: CostLimit, amount: Amount) -> Option<Excess> {
         let (rule, _) = self.0.iter().max_by_key(|(_, cost)| amount(cost))?;
-        let over = budget.meter(1).charge(self.total(amount), rule).err()?;
+        let over = limit.meter(1).charge(self.total(amount), rule).err()?;
         Some(Excess { rule: *rule, over })
     }
 }
@@ -77,7 +77,7 @@ impl Usage {
 /// Returns the usage of a new policy. `state` is absent if the tailnet is not known.
 ///
 /// # Errors
-/// The policy exceeds a budget, and uses more of it than the policy in force. An edit that only
+/// The policy exceeds a cost limit, and uses more of it than the policy in force. An edit that only
 /// removes access therefore passes.
 pub(crate) fn admit(document: &Document, state: Option<&State>) -> Result<Usage, PolicyError> {
     let services: Vec<&Service> = state
@@ -86,9 +86,9 @@ pub(crate) fn admit(document: &Document, state: Option<&State>) -> Result<Usage,
         .map(|service| &**service)
         .collect();
     let usage = Usage::of(document, &services);
-    for (budget, amount) in BUDGETS {
+    for (limit, amount) in COST_LIMITS {
         let current = |state: &State| Usage::of(&in_force(state).0, &services).total(amount);
-        if let Some(excess) = usage.excess(budget, amount)
+        if let Some(excess) = usage.excess(limit, amount)
             && usage.total(amount) > state.map_or(0, current)
         {
             return Err(excess.message(document, REMEDY));
@@ -166,7 +166,7 @@ impl Omitted {
 /// Returns the index of the first rule that does not fit the hard limits.
 fn first_excess(counter: &mut Counter<'_>, rules: &[RuleId]) -> Option<(usize, Excess)> {
     counter.reset();
-    let [steps, bytes] = [COMPILE_STEPS, COMPILE_BYTES].map(|budget| budget.meter(HARD_FACTOR));
+    let [steps, bytes] = [COMPILE_STEPS, COMPILE_BYTES].map(|limit| limit.meter(HARD_FACTOR));
     rules.iter().copied().enumerate().find_map(|(index, rule)| {
         let cost = counter.rule(rule);
         let over =

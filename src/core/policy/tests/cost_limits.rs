@@ -1,4 +1,4 @@
-//! Budgets for compiling a policy and for building a netmap.
+//! Cost limits for compiling a policy and for building a netmap.
 
 use std::net::Ipv4Addr;
 
@@ -62,7 +62,7 @@ fn a_large_app_value_for_10000_aliases_is_refused() {
     let net = Tailnet::new();
     let text = aliased(10_000).to_string();
     let error = check(&text, &net.state).unwrap_err().to_string();
-    assert!(error.contains("grants[0] exceeds the netmap_bytes budget: usage 500"), "{error}");
+    assert!(error.contains("grants[0] exceeds the netmap_bytes limit: usage 500"), "{error}");
     assert!(error.contains("limit 16777216"), "{error}");
 }
 
@@ -81,7 +81,7 @@ fn a_stored_policy_below_the_hard_limit_works_with_a_warning() {
     let engine = stored(&office(), aliased(40));
     assert_eq!(engine.filter(SERVER)[0].cap_grant.as_ref().unwrap().len(), 40);
     assert!(engine.omissions().is_empty());
-    assert!(engine.budget_warning().unwrap().contains("grants[0] exceeds the netmap_bytes"));
+    assert!(engine.cost_warning().unwrap().contains("grants[0] exceeds the netmap_bytes"));
 }
 
 #[test]
@@ -192,18 +192,18 @@ fn a_stored_rule_that_is_too_expensive_to_compile_is_left_out() {
 }
 
 #[test]
-fn the_budgets_admit_the_policy_of_a_company_of_100000_nodes() {
+fn the_cost_limits_admit_the_policy_of_a_company_of_100000_nodes() {
     crate::check_offline(&Company::new(100_000).policy().to_string()).unwrap();
 }
 
 #[test]
-#[ignore = "takes half a minute; run it after a change of the budgets"]
-fn the_budgets_admit_the_netmaps_of_a_company_of_100000_nodes() {
+#[ignore = "takes half a minute; run it after a change of the cost limits"]
+fn the_cost_limits_admit_the_netmaps_of_a_company_of_100000_nodes() {
     let company = Company::new(100_000);
     let net = Tailnet::company(company);
     check(&company.policy().to_string(), &net.state).unwrap();
     let engine = Engine::of(&net.state);
-    assert_eq!((engine.budget_warning(), engine.omissions()), (None, Vec::new()));
+    assert_eq!((engine.cost_warning(), engine.omissions()), (None, Vec::new()));
 }
 
 #[test]
@@ -219,7 +219,7 @@ fn the_routers_of_a_destination_are_found_among_many_routes() {
 }
 
 #[test]
-fn services_that_exist_only_for_tests_count_towards_the_budget() {
+fn services_that_exist_only_for_tests_count_towards_the_cost_limit() {
     let services = Vec::from_iter((0..2000).map(|number| format!("svc:s{number}:1")));
     let acl = |dst: Value| json!({"action": "accept", "src": ["alice@"], "dst": dst});
     let policy = json!({
@@ -227,7 +227,7 @@ fn services_that_exist_only_for_tests_count_towards_the_budget() {
         "tests": [{"src": "alice@", "accept": services}],
     });
     let error = office().try_engine(&policy.to_string()).map(drop).unwrap_err();
-    assert!(error.contains("acls[1] exceeds the compile_bytes budget"), "{error}");
+    assert!(error.contains("acls[1] exceeds the compile_bytes limit"), "{error}");
 }
 
 #[test]
@@ -383,5 +383,5 @@ fn many_via_lists_for_the_same_routers_are_refused() {
     };
     check_with(|tag| json!([tag])).unwrap();
     let error = check_with(|tag| json!([tag, "tag:t0"])).unwrap_err().to_string();
-    assert!(error.contains("exceeds the compile_steps budget"), "{error}");
+    assert!(error.contains("exceeds the compile_steps limit"), "{error}");
 }

@@ -167,7 +167,7 @@ fn oversized_rules(engine: &Engine, index: usize, demands: &[Demand]) -> BTreeSe
         return BTreeSet::new();
     }
     let sorted = tally(Precision::Bound, HARD_FACTOR).cheapest_first(demands);
-    // The rest of the budget is for the sources beyond the smallest share.
+    // The rest of the cost limit is for the sources beyond the smallest share.
     let mut kept = tally(Precision::Exact, HARD_FACTOR - 1);
     sorted.iter().skip_while(|demand| kept.add(demand).is_ok()).map(|demand| demand.rule).collect()
 }

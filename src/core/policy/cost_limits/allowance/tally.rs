@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hydrascale_types::{Meter, OverBudget};
+use hydrascale_types::{LimitExceeded, Meter};
 
 use super::{Allowance, Demand, Listing, SHARE_MIN};
-use crate::budget::share::Share;
-use crate::budget::{ENTRY_BYTES, NETMAP_BYTES, NETMAP_STEPS, RuleId, product};
+use crate::cost_limits::share::Share;
+use crate::cost_limits::{ENTRY_BYTES, NETMAP_BYTES, NETMAP_STEPS, RuleId, product};
 use crate::engine::Engine;
 use crate::filter::sources::texts;
 use crate::plan::{SourceFormat, SourceNo};
@@ -23,7 +23,7 @@ pub(super) enum Precision {
     Exact,
 }
 
-/// One attempt to fit rules into the budget.
+/// One attempt to fit rules into the cost limit.
 pub(super) struct Tally<'a> {
     engine: &'a Engine,
     index: usize,
@@ -63,7 +63,7 @@ impl<'a> Tally<'a> {
     }
 
     /// Returns the allowance if all demands fit.
-    pub(super) fn finish(mut self, demands: &[Demand]) -> Result<Allowance, OverBudget> {
+    pub(super) fn finish(mut self, demands: &[Demand]) -> Result<Allowance, LimitExceeded> {
         demands.iter().try_for_each(|demand| self.add(demand))?;
         Ok(self.allowance)
     }
@@ -88,7 +88,7 @@ impl<'a> Tally<'a> {
         sorted
     }
 
-    pub(super) fn add(&mut self, demand: &Demand) -> Result<(), OverBudget> {
+    pub(super) fn add(&mut self, demand: &Demand) -> Result<(), LimitExceeded> {
         let is_exact = self.precision == Precision::Exact;
         let (steps, bytes) = match demand.sources {
             Listing::Merged(source, protocol) if !self.merged.insert((source, protocol)) => (0, 0),
@@ -110,7 +110,7 @@ impl<'a> Tally<'a> {
         number: SourceNo,
         is_merged: bool,
         rule: RuleId,
-    ) -> Result<usize, OverBudget> {
+    ) -> Result<usize, LimitExceeded> {
         let Engine { plan, terms, table, .. } = self.engine;
         let share = self.allowance.share_for(is_merged);
         let key = (number, share.is_some());

@@ -1,4 +1,4 @@
-//! Budgets for compiling a policy and for building a netmap.
+//! Cost limits for compiling a policy and for building a netmap.
 //!
 //! `cost` counts the rules of a document before they are compiled. `admission` refuses a new policy
 //! over a limit, and selects the rules of a stored one that fit the hard limits. `allowance` does the
@@ -13,24 +13,24 @@ pub(crate) mod share;
 use std::fmt;
 
 use hydrascale_syntax::{PolicyError, Position};
-use hydrascale_types::{Meter, OverBudget};
+use hydrascale_types::{LimitExceeded, Meter};
 use serde_json::Value;
 
 use crate::document::Document;
 use crate::plan::Caps;
 
 /// Work of compiling a policy: a few seconds. A step is one comparison or one lookup.
-const COMPILE_STEPS: Budget = Budget { name: "compile_steps", limit: 200_000_000 };
+const COMPILE_STEPS: CostLimit = CostLimit { name: "compile_steps", limit: 200_000_000 };
 
 /// Memory of a compiled policy, enough for 60,000 selectors.
-const COMPILE_BYTES: Budget = Budget { name: "compile_bytes", limit: 128 << 20 };
+const COMPILE_BYTES: CostLimit = CostLimit { name: "compile_bytes", limit: 128 << 20 };
 
 /// Nodes and ranges that are read for one packet filter or SSH policy. The hard limit allows 20
 /// lists of 100,000 nodes.
-const NETMAP_STEPS: Budget = Budget { name: "netmap_steps", limit: 500_000 };
+const NETMAP_STEPS: CostLimit = CostLimit { name: "netmap_steps", limit: 500_000 };
 
 /// Memory of one packet filter or SSH policy. The hard limit allows a million destinations.
-pub(crate) const NETMAP_BYTES: Budget = Budget { name: "netmap_bytes", limit: 16 << 20 };
+pub(crate) const NETMAP_BYTES: CostLimit = CostLimit { name: "netmap_bytes", limit: 16 << 20 };
 
 /// Ratio of a hard limit to the limit for new policies. It leaves room for a tailnet to grow.
 const HARD_FACTOR: u64 = 4;
@@ -46,12 +46,12 @@ pub(crate) const PRINCIPAL_BYTES: usize = 128;
 
 /// A resource, with the limit for new policies.
 #[derive(Clone, Copy)]
-pub(crate) struct Budget {
+pub(crate) struct CostLimit {
     name: &'static str,
     limit: u64,
 }
 
-impl Budget {
+impl CostLimit {
     /// Returns the limit above which rules of the policy in force are left out.
     pub(crate) const fn hard_limit(self) -> u64 {
         self.limit * HARD_FACTOR
@@ -100,16 +100,16 @@ impl fmt::Display for RuleId {
     }
 }
 
-/// An exceeded budget, and the rule that uses the most of it.
+/// An exceeded cost limit, and the rule that uses the most of it.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Excess {
     rule: RuleId,
-    over: OverBudget,
+    over: LimitExceeded,
 }
 
 impl Excess {
-    fn new(rule: RuleId, over: OverBudget) -> Self {
-        Self { rule, over: OverBudget { responsible: rule.to_string(), ..over } }
+    fn new(rule: RuleId, over: LimitExceeded) -> Self {
+        Self { rule, over: LimitExceeded { responsible: rule.to_string(), ..over } }
     }
 
     /// Returns a message at the position of the rule that ends with `detail`.

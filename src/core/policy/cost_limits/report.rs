@@ -1,4 +1,4 @@
-//! Warnings about a policy in force that exceeds a budget.
+//! Warnings about a policy in force that exceeds a cost limit.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -23,7 +23,7 @@ const LISTED_MAX: usize = 5;
 /// Function that lists the demands of the node at an index.
 type Demands = fn(&Engine, usize) -> Vec<Demand>;
 
-/// The parts of a netmap that have a budget each.
+/// The parts of a netmap that have a cost limit each.
 const PARTS: [Demands; 2] = [filter::demands, login::demands];
 
 /// A packet filter or SSH policy from which rules or sources are left out.
@@ -37,7 +37,7 @@ pub(super) struct ReducedNetmap {
 
 impl Engine {
     /// Returns a warning if the policy exceeds a limit for new policies.
-    pub fn budget_warning(&self) -> Option<String> {
+    pub fn cost_warning(&self) -> Option<String> {
         let services = Vec::from_iter(self.services().map(|hosted| &*hosted.service));
         let warning = Usage::of(self.document(), &services).warning(self.document());
         warning.map(|warning| warning.to_string())

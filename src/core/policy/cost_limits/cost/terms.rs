@@ -6,7 +6,7 @@ use hydrascale_state::Service;
 use ipnet::IpNet;
 
 use super::{Cost, LOOKUP_STEPS, NODES};
-use crate::budget::{ENTRY_BYTES, product};
+use crate::cost_limits::{ENTRY_BYTES, product};
 use crate::document::Document;
 use crate::posture::Posture;
 use crate::selector::{Autogroup, Selector};

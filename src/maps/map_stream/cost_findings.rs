@@ -1,4 +1,4 @@
-//! Findings about a policy that exceeds a budget. The search for them can take seconds, so it runs
+//! Findings about a policy that exceeds a cost limit. The search for them can take seconds, so it runs
 //! in the background.
 
 use std::sync::Arc;
@@ -15,14 +15,14 @@ const PAUSE_FACTOR: u32 = 4;
 
 /// Result of the last search.
 #[derive(Default)]
-pub(super) struct BudgetFindings {
+pub(super) struct CostFindings {
     /// Version of the policy, and its findings.
     last: Arc<Mutex<(u64, Vec<Finding>)>>,
     /// Version of the last input that was searched. Locked during a search and the pause after it.
     busy: Arc<tokio::sync::Mutex<Option<u64>>>,
 }
 
-impl BudgetFindings {
+impl CostFindings {
     /// Returns the last findings for a version of the policy, and starts `find` if a search is due.
     pub(super) fn get(
         &self,
@@ -52,8 +52,7 @@ impl BudgetFindings {
 
 /// Computes the findings. Call it on a blocking thread.
 pub(super) fn search(input: &NetmapInput) -> Vec<Finding> {
-    let over =
-        input.engine.budget_warning().map(|problem| (FindingCode::PolicyOverBudget, problem));
+    let over = input.engine.cost_warning().map(|problem| (FindingCode::PolicyOverBudget, problem));
     input
         .engine
         .omissions()
@@ -72,7 +71,7 @@ mod tests {
 
     #[tokio::test]
     async fn an_unchanged_input_is_not_searched_again() {
-        let cache = BudgetFindings::default();
+        let cache = CostFindings::default();
         for (input_version, starts) in [(7, true), (7, false), (8, true)] {
             cache.get(1, input_version, CpuShare::default(), Vec::new);
             assert_eq!(cache.busy.try_lock().is_err(), starts);
@@ -82,7 +81,7 @@ mod tests {
 
     #[tokio::test]
     async fn status_neither_waits_for_a_slow_search_nor_starts_another() {
-        let cache = BudgetFindings::default();
+        let cache = CostFindings::default();
         let (finish, finished) = oneshot::channel::<Vec<Finding>>();
         let slow = move || finished.blocking_recv().unwrap();
         assert!(cache.get(1, 7, CpuShare::default(), slow).is_empty());
