@@ -69,11 +69,11 @@ fn a_fault_that_all_replicas_share_moves_no_leadership_and_stops_no_election() {
 }
 
 #[test]
-fn a_slow_leader_hands_over_only_to_a_much_faster_replica_that_does_not_rest() {
-    let with = |own, others, rests| {
+fn a_slow_leader_hands_over_only_to_a_much_faster_replica_without_a_cooldown() {
+    let with = |own, others, in_cooldown| {
         let view = changed(view(3, &[]), &[1], |report| report.sync = ms(own));
         shortfall(&changed(view, &[2, 3], |report| {
-            (report.sync, report.rests) = (ms(others), rests);
+            (report.sync, report.in_cooldown) = (ms(others), in_cooldown);
         }))
     };
     assert_eq!(with(150, 5, false), Some(Shortfall::Slow));
@@ -83,8 +83,8 @@ fn a_slow_leader_hands_over_only_to_a_much_faster_replica_that_does_not_rest() {
 }
 
 #[test]
-fn a_leader_that_fails_hands_over_even_to_a_replica_that_rests() {
-    let view = changed(view(3, &[]), &[2, 3], |report| report.rests = true);
+fn a_leader_that_fails_hands_over_even_to_a_replica_in_its_cooldown() {
+    let view = changed(view(3, &[]), &[2, 3], |report| report.in_cooldown = true);
     let view = changed(view, &[1], |report| report.is_stuck = true);
     assert_eq!(shortfall(&view), Some(Shortfall::Fails));
 }
@@ -152,13 +152,13 @@ fn only_an_index_that_is_behind_and_does_not_move_waits() {
 }
 
 #[test]
-fn each_rest_is_twice_as_long_until_there_was_none_for_an_hour() {
-    let mut rest = Rest::default();
+fn each_cooldown_is_twice_as_long_until_there_was_none_for_an_hour() {
+    let mut cooldown = Cooldown::default();
     let start = Instant::now();
     let at = |seconds| start + Duration::from_secs(seconds);
-    let lengths = [0, 40, 200, 5000].map(|seconds| rest.begin(at(seconds)).as_secs());
+    let lengths = [0, 40, 200, 5000].map(|seconds| cooldown.begin(at(seconds)).as_secs());
     assert_eq!(lengths, [30, 60, 120, 30]);
-    assert!(rest.lasts(at(5029)) && !rest.lasts(at(5030)));
+    assert!(cooldown.lasts(at(5029)) && !cooldown.lasts(at(5030)));
 }
 
 #[test]

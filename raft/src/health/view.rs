@@ -16,7 +16,7 @@ pub(crate) struct Report {
     /// another voter has room.
     pub(crate) declines: bool,
     /// True if it has given up leadership recently.
-    pub(crate) rests: bool,
+    pub(crate) in_cooldown: bool,
     /// Zone in which it is configured to prefer the leader.
     pub(crate) preferred_zone: Option<String>,
     /// Round trip to each other replica whose [distance](super::Distance) is known.
@@ -115,7 +115,7 @@ impl View {
 
     /// Returns true if the replica can lead, and has not given up leadership recently.
     pub(crate) fn should_lead(&self, id: u64) -> bool {
-        self.can_lead(id) && self.reports.get(&id).is_some_and(|report| !report.rests)
+        self.can_lead(id) && self.reports.get(&id).is_some_and(|report| !report.in_cooldown)
     }
 
     /// Returns true if the replica should request votes. If no replica seems able to lead, all of
@@ -142,7 +142,7 @@ impl View {
         let Some(own) = self.commit_time(leader).filter(|_| self.commits(leader)) else {
             return Some(Shortfall::Fails);
         };
-        // A leader that rests was given leadership back, and would only pass it on again.
+        // A leader in its cooldown was given leadership back, and would only pass it on again.
         if !self.should_lead(leader) || !self.should_lead(other) {
             return None;
         }

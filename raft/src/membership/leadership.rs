@@ -79,8 +79,8 @@ impl Core {
             Shortfall::Slow => "its disk or its links are much slower".to_owned(),
             Shortfall::FewerVoters => "it can reach fewer voters".to_owned(),
         };
-        let rest_s = self.health.lock().rest.begin(now()).as_secs();
-        tracing::warn!(replica.id = successor, reason, rest_s, "stepping down as leader");
+        let cooldown_s = self.health.lock().cooldown.begin(now()).as_secs();
+        tracing::warn!(replica.id = successor, reason, cooldown_s, "stepping down as leader");
         self.counters.health_handovers.add_one();
         self.force_transfer(successor).await;
     }

@@ -7,6 +7,7 @@ pub(crate) mod clock;
 mod disk;
 mod divergence;
 pub(crate) mod elections;
+mod exclusion;
 mod failover;
 pub(crate) mod health;
 mod heartbeats;
@@ -16,7 +17,6 @@ pub(crate) mod propose;
 pub(crate) mod read;
 mod search;
 mod snapshots;
-mod standing;
 mod transfers;
 mod window;
 

@@ -170,7 +170,7 @@ impl ClaimState {
     }
 
     /// Starts a claim of this replica and returns true, unless it has accepted another one. It
-    /// accepts no claims until [`Self::rest`].
+    /// accepts no claims until [`Self::resume_waiting`].
     pub(super) fn begin_claim(&mut self, now: Instant) -> bool {
         self.claims = self.holder(now).is_none();
         self.claims
@@ -187,7 +187,7 @@ impl ClaimState {
     }
 
     /// Records that this replica waits again.
-    pub(super) fn rest(&mut self) {
+    pub(super) fn resume_waiting(&mut self) {
         self.claims = false;
         self.settled = false;
     }
@@ -336,7 +336,7 @@ mod tests {
         let mut claims = ClaimState::new(FIRST);
         assert!(claims.begin_claim(begin));
         assert!(!claims.accept_claim(&b, &a, &FIRST, SECOND, begin));
-        claims.rest();
+        claims.resume_waiting();
         assert!(claims.accept_claim(&b, &a, &FIRST, SECOND, begin));
         claims.settle();
         assert!(!claims.accept_claim(&b, &a, &SECOND, FIRST, begin));

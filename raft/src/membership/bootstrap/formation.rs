@@ -145,7 +145,7 @@ impl<'a> Formation<'a> {
         if step == Step::Create && begin.elapsed() < CLAIM_TIME / 2 {
             return step;
         }
-        self.claim_state.lock().rest();
+        self.claim_state.lock().resume_waiting();
         Step::Claim
     }
 
@@ -163,7 +163,7 @@ impl<'a> Formation<'a> {
             setup_key: None,
         };
         let joined = join(self.config, &token, self.bootstrap.expect).await;
-        self.claim_state.lock().rest();
+        self.claim_state.lock().resume_waiting();
         Ok(BootstrapOutcome::Joined(joined?))
     }
 

@@ -161,7 +161,7 @@ impl Core {
     fn time_until_turn(&self, leader: u64) -> Duration {
         let stored = self.effective_membership();
         let view = self.view();
-        let place = |id: u64| (view.reports.get(&id).is_some_and(|report| report.rests), id);
+        let place = |id: u64| (view.reports.get(&id).is_some_and(|report| report.in_cooldown), id);
         let is_earlier = |id: &u64| *id != leader && place(*id) < place(self.id());
         let earlier_voters = stored.voter_ids().filter(is_earlier);
         let before_me = u32::try_from(earlier_voters.count()).unwrap_or(u32::MAX);

@@ -9,7 +9,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use super::Core;
 use super::elections::ElectionPause;
 use crate::LEVEL_0_2;
-use crate::health::{Lag, Outage, Progress, Report, Rest, Scope, Step, View};
+use crate::health::{Cooldown, Lag, Outage, Progress, Report, Scope, Step, View};
 use crate::timing::{is_within, millis, now};
 
 /// Timers and reports from which the health follows.
@@ -22,7 +22,7 @@ pub(crate) struct Health {
     /// The applied index follows the entries that are here and committed.
     apply: Progress,
     lag: Lag,
-    pub(crate) rest: Rest,
+    pub(crate) cooldown: Cooldown,
     received: BTreeMap<u64, Received>,
     advanced_at: Option<Instant>,
     /// Start of this replica's fault.
@@ -121,7 +121,7 @@ impl Core {
             is_stuck: self.divergence.halted().is_some()
                 || health.disk.waited().max(health.apply.waited()) > patience,
             declines: self.disk.prevents_leading() || self.records.load().must_not_vote(self.id()),
-            rests: health.rest.lasts(now()),
+            in_cooldown: health.cooldown.lasts(now()),
             preferred_zone: self.leader_preferences.lock().zone.clone(),
             distances: if is_leader_placed { self.probes.distances() } else { BTreeMap::new() },
             sync: health.disk.expected(),
@@ -255,7 +255,7 @@ impl Core {
             (*id, if counts { before.saturating_add(passed) } else { before })
         });
         health.down_for = down.collect();
-        let abstains = !view.stands(self.id()) || (has_leader && health.rest.lasts(now));
+        let abstains = !view.stands(self.id()) || (has_leader && health.cooldown.lasts(now));
         self.pause_elections(ElectionPause::Abstains, abstains);
         let is_urgent = view.reports.values().any(|report| report.fault.is_some());
         let mut steps = health.links.values().chain([&health.disk]);
@@ -344,7 +344,7 @@ impl Core {
             fault: report.fault,
             stuck: report.is_stuck,
             declines: report.declines,
-            rests: report.rests,
+            in_cooldown: report.in_cooldown,
             preferred_leader_zone: report.preferred_zone,
             distances: report.distances.into_iter().map(distance).collect(),
             sync_ms: millis(report.sync),
@@ -367,7 +367,7 @@ impl Core {
             fault: report.fault.map(|fault| format!("{fault:.FAULT_CHARS_MAX$}")),
             is_stuck: report.stuck,
             declines: report.declines,
-            rests: report.rests,
+            in_cooldown: report.in_cooldown,
             preferred_zone: report.preferred_leader_zone,
             distances: distances.map(|distance| (distance.to, ms(distance.ms))).collect(),
             sync: ms(report.sync_ms),

@@ -375,7 +375,7 @@ impl ConnectionPool {
     }
 
     /// Returns true if the word of one member is enough. A replica that has had a leader and knows
-    /// nothing of its removal asks again when it has lost the leader (`core/standing.rs`).
+    /// nothing of its removal asks again when it has lost the leader (`core/exclusion.rs`).
     fn believes_removal(&self) -> bool {
         let records = self.0.records.load();
         !self.0.incarnations.is_established()

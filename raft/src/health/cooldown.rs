@@ -5,15 +5,15 @@ use std::time::{Duration, Instant};
 const FIRST: Duration = Duration::from_secs(30);
 const LONGEST: Duration = Duration::from_secs(60 * 60);
 
-/// Rest of one replica. It doubles each time, and starts anew after [`LONGEST`] without one.
+/// Cooldown of one replica. It doubles each time, and starts anew after [`LONGEST`] without one.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Rest {
+pub(crate) struct Cooldown {
     length: Duration,
     until: Option<Instant>,
 }
 
-impl Rest {
-    /// Begins a rest and returns its length.
+impl Cooldown {
+    /// Begins a cooldown and returns its length.
     pub(crate) fn begin(&mut self, now: Instant) -> Duration {
         let is_recent = |until| now.saturating_duration_since(until) < LONGEST;
         self.length = match self.until.is_some_and(is_recent) {
@@ -24,7 +24,7 @@ impl Rest {
         self.length
     }
 
-    /// Returns true during a rest.
+    /// Returns true during a cooldown.
     pub(crate) fn lasts(&self, now: Instant) -> bool {
         self.until.is_some_and(|until| now < until)
     }
