@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use hydrascale_net::clock::now;
-use hydrascale_types::Timestamp;
 pub(super) use hydrascale_types::format_duration as duration;
-use hydrascale_types::{DurationError, parse_go_duration, parse_prometheus_duration};
+use hydrascale_types::{DurationError, Timestamp, parse_go_duration, parse_prometheus_duration};
 use time::OffsetDateTime;
 
 use crate::table::Cell;

@@ -1,8 +1,7 @@
 //! Names and values of tailnet settings, as users write them in the file and in the API.
 
 use hydrascale_state::settings::{Kind, Setting};
-use hydrascale_types::Release;
-use hydrascale_types::parse_prometheus_duration;
+use hydrascale_types::{Release, parse_prometheus_duration};
 
 use super::reader::{edit_distance, parse_bool};
 

@@ -6,8 +6,7 @@ use hydrascale_api_types::nodes::{self as endpoints, PrunePreview, PruneRequest,
 use hydrascale_api_types::{IdText, NoBody, NodeJson, NodeView};
 use hydrascale_proto::state::v1::PruneNodes;
 use hydrascale_state::{PRUNE_AFTER_MIN, PRUNED_MAX, Part, PruneRule, tag_problem};
-use hydrascale_types::NodeId;
-use hydrascale_types::parse_prometheus_duration;
+use hydrascale_types::{NodeId, parse_prometheus_duration};
 
 use super::nodes::user_filter;
 use crate::blocking::run_blocking;

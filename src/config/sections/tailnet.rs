@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use hydrascale_state::Settings;
 use hydrascale_state::settings::{Kind, Setting};
-use hydrascale_types::format_duration;
-use hydrascale_types::parse_prometheus_duration;
+use hydrascale_types::{format_duration, parse_prometheus_duration};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use super::oidc::{OidcConfig, ProviderConfig};
