@@ -138,9 +138,9 @@ pub struct LeftoverJson {
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct OffboardRequest {
-    /// Entries to revoke or delete. `end` is an alias of this field.
-    // Sent as `end`, the only name that 0.1.0 accepts.
-    #[serde(rename(serialize = "end"), alias = "end")]
+    /// Entries to revoke or delete.
+    // The CLI of 0.2.0 sends `end`, and must work during a rolling upgrade.
+    #[serde(alias = "end")]
     pub revoke: Vec<String>,
     pub hand_over: Vec<String>,
     /// Id of the user who takes over; by default the caller's user, or nobody.

@@ -19,7 +19,7 @@ enum Command {
     #[command(subcommand)]
     Cluster(ClusterCommand),
     /// Manage additional tailnets in this cluster
-    #[command(subcommand, visible_alias = "tailnet")]
+    #[command(subcommand)]
     Tailnets(TailnetsCommand),
     #[command(aliases = [
         "backup", "config", "configtest", "demo", "doctor", "export", "generate", "import", "ingress",

@@ -66,7 +66,7 @@ pub(super) enum Command {
     /// Each tailnet has its own users, nodes, keys and policy. Other commands apply to the tailnet of
     /// their key, or on a replica to the first tailnet. With --tailnet NAME, an operator applies them
     /// to another one.
-    #[command(subcommand, visible_alias = "tailnet")]
+    #[command(subcommand)]
     Tailnets(TailnetsCommand),
     /// Create, verify and restore backups of the tailnet
     #[command(subcommand)]
@@ -77,7 +77,7 @@ pub(super) enum Command {
     /// Export the tailnet as JSON, or as a database for headscale
     Export(ExportArgs),
     /// Generate keys and man pages
-    #[command(subcommand, visible_alias = "gen")]
+    #[command(subcommand)]
     Generate(GenerateCommand),
     /// Run an OpenID provider for tests that signs in every caller
     ///

@@ -225,7 +225,7 @@ impl Accounts {
     }
 
     async fn offboard(&mut self) -> String {
-        let request = format!(r#"POST /v1/user/{MALLORY}/offboard {{"end":["all"]}}"#);
+        let request = format!(r#"POST /v1/user/{MALLORY}/offboard {{"revoke":["all"]}}"#);
         self.replica.must(&request).await;
         self.has_left = true;
         format!("administrator: {request}")

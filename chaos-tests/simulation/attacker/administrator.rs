@@ -195,7 +195,7 @@ impl World {
                 // As the guide suggests. If that is refused for a node of a user, the node ends.
                 let kept = if hands_over { &["node", "approval"][..] } else { &[] };
                 for ended in [&["all"][..], &["all", "user-node"]] {
-                    let body = json!({"end": ended, "handOver": kept});
+                    let body = json!({"revoke": ended, "handOver": kept});
                     requests.push(format!("POST /v1/user/{user}/offboard {body}"));
                 }
                 requests.extend(self.dice.some(50, [format!("DELETE /v1/user/{user}")]));

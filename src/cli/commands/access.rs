@@ -40,7 +40,6 @@ pub enum AccessCommand {
         wait: bool,
     },
     /// List pending and active requests
-    #[command(visible_alias = "ls")]
     List {
         /// Also list requests that were denied or ended in the last day
         #[arg(long)]
@@ -67,7 +66,6 @@ pub enum AccessCommand {
     /// Deny a request
     Deny(Selection),
     /// Revoke access now, or withdraw a request
-    #[command(alias = "end")]
     Revoke(Selection),
     /// Add another user to a group temporarily, without a request
     Grant {
@@ -81,7 +79,7 @@ pub enum AccessCommand {
     /// List the people and tagged nodes that can reach a destination
     Report(ReportArgs),
     /// Manage the groups that users can request
-    #[command(subcommand, visible_alias = "group")]
+    #[command(subcommand)]
     Groups(GroupsCommand),
 }
 

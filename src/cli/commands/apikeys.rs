@@ -26,7 +26,6 @@ const KEYS: Kind<ApiKeyJson> = Kind {
 #[derive(Debug, Subcommand)]
 pub enum ApikeysCommand {
     /// Create an API key; it is shown only once
-    #[command(visible_aliases = ["c", "new"])]
     Create {
         /// Same as --description
         #[arg(conflicts_with = "description")]
@@ -55,17 +54,14 @@ pub enum ApikeysCommand {
         scopes: Vec<String>,
     },
     /// List API keys
-    #[command(visible_aliases = ["ls", "show"])]
     List {
         /// Show only the keys with these IDs, prefixes or descriptions
         #[arg(value_name = "KEY")]
         names: Vec<String>,
     },
     /// Expire API keys now
-    #[command(visible_aliases = ["revoke", "exp", "e"])]
     Expire(KeyArgs),
     /// Delete API keys
-    #[command(visible_aliases = ["remove", "del"])]
     Delete(KeyArgs),
 }
 

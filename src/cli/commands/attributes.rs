@@ -21,7 +21,6 @@ use crate::time;
 #[derive(Debug, Subcommand)]
 pub enum AttributesCommand {
     /// List the attributes of a node with their sources
-    #[command(visible_alias = "ls")]
     List(nodes::NodeArgs),
     /// Set an attribute of a node
     Set {
@@ -34,7 +33,7 @@ pub enum AttributesCommand {
         #[arg(conflicts_with = "identifier", allow_negative_numbers = true)]
         value: Option<String>,
         /// The node, as an alternative to the first argument
-        #[arg(short, long, alias = "node", value_name = "NODE")]
+        #[arg(short, long, value_name = "NODE")]
         identifier: Option<String>,
         /// Delete a posture attribute after this time, such as 8h or 30d
         #[arg(short, long, value_name = "TIME", value_parser = time::parse_lifetime)]
@@ -48,7 +47,7 @@ pub enum AttributesCommand {
         #[arg(value_name = "NAME", required_unless_present = "identifier")]
         names: Vec<String>,
         /// The node, as an alternative to the first argument
-        #[arg(short, long, alias = "node", value_name = "NODE")]
+        #[arg(short, long, value_name = "NODE")]
         identifier: Option<String>,
     },
 }

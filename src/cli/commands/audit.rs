@@ -26,7 +26,6 @@ use crate::time;
 #[derive(Debug, Subcommand)]
 pub enum AuditCommand {
     /// List changes and refused attempts, newest first
-    #[command(visible_aliases = ["ls", "show"])]
     List(ListArgs),
     /// Print all records as JSON lines, oldest first
     Export {

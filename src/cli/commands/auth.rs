@@ -16,7 +16,6 @@ use crate::time;
 #[derive(Debug, Subcommand)]
 pub enum AuthCommand {
     /// List pending node registrations, SSH logins and web client sign-ins
-    #[command(visible_aliases = ["ls", "show"])]
     List,
     /// Register pending nodes to a user
     Register {
@@ -41,7 +40,7 @@ pub struct LoginArgs {
     #[arg(value_name = "AUTH_ID")]
     ids: Vec<String>,
     /// The ID, as an alternative to the argument
-    #[arg(long, alias = "key")]
+    #[arg(long)]
     auth_id: Option<String>,
 }
 

@@ -62,7 +62,7 @@ pub struct CreateNodeArgs {
     #[arg(long)]
     name: String,
     /// User who will own the node
-    #[arg(short, long, short_alias = 'n', alias = "namespace")]
+    #[arg(short, long)]
     user: String,
     /// Registration ID, as used by `auth register --auth-id`
     #[arg(short, long)]

@@ -31,7 +31,7 @@ pub enum DnsCommand {
     #[command(flatten)]
     Record(RecordsCommand),
     /// Manage DNS records; the same as `dns add`, `dns list` and `dns delete`
-    #[command(subcommand, hide = true, alias = "record")]
+    #[command(subcommand, hide = true)]
     Records(RecordsCommand),
     /// Show the name servers, the search domains and the other DNS settings in effect
     Settings {
@@ -43,7 +43,7 @@ pub enum DnsCommand {
     #[command(subcommand)]
     Set(SetCommand),
     /// Manage the DNS settings of groups and tags
-    #[command(subcommand, visible_alias = "profile")]
+    #[command(subcommand)]
     Profiles(ProfilesCommand),
     /// Reset the DNS settings to the configuration file; records and profiles are kept
     Reset,
@@ -56,7 +56,6 @@ pub enum RecordsCommand {
     ///
     /// All nodes resolve a record with an address. An alias follows the addresses and the name of
     /// its target, and only nodes that see the target resolve it.
-    #[command(visible_alias = "create")]
     Add {
         /// Full name, such as wiki.tailnet.example.com
         name: String,
@@ -67,14 +66,12 @@ pub enum RecordsCommand {
         kind: Option<String>,
     },
     /// List DNS records, including those from the configuration file
-    #[command(visible_aliases = ["ls", "show"])]
     List {
         /// Show only the records with these names
         #[arg(value_name = "NAME")]
         names: Vec<String>,
     },
     /// Delete DNS records that were created with `dns add`
-    #[command(visible_aliases = ["remove", "del"])]
     Delete {
         /// Full names of the records; to delete only one record, its name and its address or target
         #[arg(value_name = "NAME", required = true)]

@@ -29,14 +29,12 @@ const IDENTITIES: Kind<KeyJson> = Kind {
 pub enum FederatedIdentitiesCommand {
     /// Create a federated identity, and print its client ID and audience
     #[command(
-        visible_aliases = ["c", "new"],
         mut_arg("issuer", |arg| arg.required(true)),
         mut_arg("subject", |arg| arg.required(true)),
         mut_arg("scopes", |arg| arg.required(true))
     )]
     Create(Settings),
     /// List federated identities
-    #[command(visible_aliases = ["ls", "show"])]
     List {
         /// Show only the identities with these IDs or descriptions
         #[arg(value_name = "NAME")]
@@ -55,7 +53,6 @@ pub enum FederatedIdentitiesCommand {
         no_claims: bool,
     },
     /// Delete federated identities and their access tokens
-    #[command(visible_aliases = ["remove", "del"])]
     Delete(ClientArgs),
 }
 

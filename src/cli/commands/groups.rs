@@ -32,7 +32,6 @@ pub enum GroupsCommand {
     ///
     /// Members come from the policy, the identity provider or temporary access. To change a group
     /// in the policy, run `policy edit`.
-    #[command(visible_aliases = ["ls", "show", "members"])]
     List {
         /// Show only these groups
         #[arg(value_name = "GROUP", value_parser = parse_group)]

@@ -48,7 +48,6 @@ pub use super::device_approval::ApprovalCommand;
 #[derive(Debug, Subcommand)]
 pub enum NodesCommand {
     /// List nodes
-    #[command(visible_alias = "ls")]
     List(ListArgs),
     /// Show the details of nodes; without a node, the same as `list`
     Show {
@@ -56,7 +55,7 @@ pub enum NodesCommand {
         #[arg(conflicts_with_all = ["user", "namespace", "waiting", "columns", "tags", "Filter"])]
         node: Vec<String>,
         /// The node, as an alternative to the argument
-        #[arg(short, long, alias = "node", value_name = "NODE")]
+        #[arg(short, long, value_name = "NODE")]
         #[arg(conflicts_with_all = ["node", "user", "namespace", "waiting", "columns", "tags", "Filter"])]
         identifier: Option<String>,
         /// Arguments of the list.
@@ -64,18 +63,16 @@ pub enum NodesCommand {
         list: ListArgs,
     },
     /// List the advertised and approved routes of nodes
-    #[command(visible_aliases = ["lsr", "routes"])]
     ListRoutes {
         /// Show only the node with this name, address or ID
         node: Option<String>,
         /// The node, as an alternative to the argument
-        #[arg(short, long, alias = "node", value_name = "NODE", conflicts_with = "node")]
+        #[arg(short, long, value_name = "NODE", conflicts_with = "node")]
         identifier: Option<String>,
     },
     /// Register a pending node (deprecated: use auth register)
     Register(RegisterArgs),
     /// Expire the keys of nodes, now or later; an expired node must log in again
-    #[command(visible_aliases = ["logout", "exp", "e"])]
     Expire(ExpireArgs),
     /// Rename a node
     #[command(allow_missing_positional = true)]
@@ -96,17 +93,15 @@ pub enum NodesCommand {
         ipv4: Ipv4Addr,
     },
     /// Move nodes to another user
-    #[command(visible_alias = "mv")]
     Move {
         /// Nodes to change.
         #[command(flatten)]
         nodes: NodesArgs,
         /// Name or ID of the new owner
-        #[arg(short, long, short_alias = 'n', aliases = ["namespace", "to"])]
+        #[arg(short, long)]
         user: String,
     },
     /// Delete nodes; `nodes restore` can undo this for seven days
-    #[command(visible_alias = "del")]
     Delete {
         /// Nodes to delete.
         #[command(flatten)]
@@ -118,7 +113,6 @@ pub enum NodesCommand {
     /// List the deleted nodes that can be restored
     Deleted,
     /// Restore deleted nodes with their addresses, names, tags and routes
-    #[command(visible_alias = "undelete")]
     Restore(RestoreArgs),
     /// Delete the nodes that have not been seen for some time
     ///
@@ -126,7 +120,6 @@ pub enum NodesCommand {
     /// setting node.prune_after does this automatically.
     Prune(PruneArgs),
     /// Add, remove or replace tags; for example, `nodes tag web tag:prod` adds a tag
-    #[command(visible_aliases = ["tags", "t"])]
     Tag(TagArgs),
     /// Approve nodes that are waiting for device approval
     Approve(NodesArgs),
@@ -149,7 +142,7 @@ pub enum NodesCommand {
 #[derive(Debug, Args)]
 pub struct RegisterArgs {
     /// User who will own the node
-    #[arg(short, long, short_alias = 'n', alias = "namespace")]
+    #[arg(short, long)]
     user: String,
     /// Registration key shown on the login page
     #[arg(short, long)]

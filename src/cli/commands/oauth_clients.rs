@@ -32,7 +32,6 @@ const CLIENTS: Kind<KeyJson> = Kind {
 #[derive(Debug, Subcommand)]
 pub enum OauthClientsCommand {
     /// Create an OAuth client; its secret is shown only once
-    #[command(visible_aliases = ["c", "new"])]
     Create {
         /// Same as --description
         #[arg(conflicts_with = "description")]
@@ -53,7 +52,6 @@ pub enum OauthClientsCommand {
         user: Option<String>,
     },
     /// List OAuth clients
-    #[command(visible_aliases = ["ls", "show"])]
     List {
         /// Show only the clients with these IDs or descriptions
         #[arg(value_name = "NAME")]
@@ -72,7 +70,6 @@ pub enum OauthClientsCommand {
     /// once
     Rotate(ClientArgs),
     /// Delete OAuth clients and their tokens
-    #[command(visible_aliases = ["remove", "del"])]
     Delete(ClientArgs),
 }
 

@@ -30,7 +30,6 @@ pub enum OidcCommand {
     /// Remove the provider that `oidc set` stored; users and nodes are kept
     Remove,
     /// Show each provider with its allowed users, roles, last refresh and SCIM
-    #[command(visible_alias = "status")]
     Show,
     /// Sign in once without changing a user, and show the resulting claims, groups and role
     Test,
@@ -43,7 +42,6 @@ pub enum OidcCommand {
 #[derive(Debug, Subcommand)]
 pub enum GraceCommand {
     /// List the users who got a grace period and have not logged in since
-    #[command(visible_alias = "ls")]
     List,
     /// End the grace period: suspend its users now, until they log in
     End,

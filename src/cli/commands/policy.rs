@@ -28,7 +28,6 @@ pub use self::explain::ExplainArgs;
 #[derive(Debug, Subcommand)]
 pub enum PolicyCommand {
     /// Print the current policy
-    #[command(visible_aliases = ["show", "view", "fetch"])]
     Get {
         /// Print this version instead, as numbered by `policy history`
         #[arg(long, value_name = "VERSION")]
@@ -38,7 +37,6 @@ pub enum PolicyCommand {
         direct: DirectArgs,
     },
     /// Replace the policy if the new one is valid and its tests pass
-    #[command(visible_aliases = ["put", "update"])]
     Set {
         /// New policy.
         #[command(flatten)]
@@ -115,7 +113,7 @@ impl FileArgs {
 /// headscale's flag for access to the database while the server is stopped.
 #[derive(Debug, Args)]
 pub struct DirectArgs {
-    #[arg(long, hide = true, alias = "bypass-grpc-and-access-database-directly")]
+    #[arg(long, hide = true)]
     bypass_server_and_access_database_directly: bool,
 }
 

@@ -27,23 +27,19 @@ const KEYS: Kind<PreAuthKeyJson> = Kind {
 #[derive(Debug, Subcommand)]
 pub enum PreauthkeysCommand {
     /// Create a pre-auth key; it is shown only once
-    #[command(visible_aliases = ["c", "new"])]
     Create(CreateArgs),
     /// List pre-auth keys
-    #[command(visible_aliases = ["ls", "show"])]
     List {
         /// Show only the keys with these IDs, prefixes or descriptions
         #[arg(value_name = "KEY")]
         names: Vec<String>,
         /// Show only keys of this user (ID or name), with their tags in place of the owner
-        #[arg(short, long, short_alias = 'n', alias = "namespace")]
+        #[arg(short, long)]
         user: Option<String>,
     },
     /// Expire pre-auth keys now
-    #[command(visible_aliases = ["revoke", "exp", "e"])]
     Expire(KeyArgs),
     /// Delete pre-auth keys
-    #[command(visible_aliases = ["del", "rm", "d"])]
     Delete(KeyArgs),
 }
 
@@ -51,7 +47,7 @@ pub enum PreauthkeysCommand {
 #[derive(Debug, Args)]
 pub struct CreateArgs {
     /// User who will own the nodes (ID or name)
-    #[arg(short, long, short_alias = 'n', alias = "namespace")]
+    #[arg(short, long)]
     user: Option<String>,
     /// Allow the key to register more than one node
     #[arg(long)]
@@ -60,7 +56,7 @@ pub struct CreateArgs {
     #[arg(long)]
     ephemeral: bool,
     /// Skip device approval for nodes that register with this key
-    #[arg(long, alias = "preauthorized")]
+    #[arg(long)]
     preapproved: bool,
     /// When the key expires, such as 24h, 90d or 2027-01-31 (UTC)
     #[arg(short, long, default_value = "1h")]
@@ -81,7 +77,7 @@ pub struct KeyArgs {
     #[arg(short, long, conflicts_with = "keys")]
     id: Option<u64>,
     /// Owner of the keys that are given by description; older scripts pass it with any key
-    #[arg(short, long, short_alias = 'n', alias = "namespace", hide = true)]
+    #[arg(short, long, hide = true)]
     user: Option<String>,
     /// Whole keys, or their IDs, prefixes or descriptions
     #[arg(value_name = "KEY", required_unless_present = "id")]

@@ -12,7 +12,6 @@ use crate::time;
 #[derive(Debug, Subcommand)]
 pub enum ReservationsCommand {
     /// List the names and addresses that are reserved for their previous owner
-    #[command(visible_aliases = ["ls", "show"])]
     List,
     /// Release reserved names or addresses; the next owner gets the access that they grant
     Release {

@@ -28,19 +28,16 @@ const NODE_FACTOR: u128 = 10_000_000_000;
 #[derive(Debug, Subcommand)]
 pub enum RoutesCommand {
     /// List advertised and approved routes
-    #[command(visible_aliases = ["ls", "show"])]
     List {
         /// Show only routes of the node with this name, address or ID
         node: Option<String>,
         /// The node, as an alternative to the argument
-        #[arg(short, long, alias = "node", value_name = "NODE", conflicts_with = "node")]
+        #[arg(short, long, value_name = "NODE", conflicts_with = "node")]
         identifier: Option<String>,
     },
     /// Approve subnet routes or an exit node
-    #[command(visible_alias = "enable")]
     Approve(RouteArgs),
     /// Revoke the approval of subnet routes or an exit node
-    #[command(visible_alias = "disable")]
     Revoke(RouteArgs),
     /// Same as `revoke`; a route is still listed while its node advertises it
     Delete(RouteArgs),

@@ -31,7 +31,6 @@ pub enum ServicesCommand {
     /// Update a service
     Update(Definition),
     /// List services
-    #[command(visible_aliases = ["ls", "show"])]
     List {
         /// Show only these services
         #[arg(value_name = "NAME", value_parser = parse_name)]
@@ -46,7 +45,6 @@ pub enum ServicesCommand {
     /// Delete the approval or refusal of a host, so that autoApprovers decides
     Reset(Host),
     /// Delete services and release their addresses
-    #[command(visible_aliases = ["remove", "del"])]
     Delete {
         /// Names of the services
         #[arg(required = true, value_name = "NAME", value_parser = parse_name)]
@@ -79,10 +77,10 @@ pub struct Definition {
     #[arg(value_parser = parse_name)]
     name: String,
     /// Ports that every host must serve, such as tcp:443, separated by commas; "" for none
-    #[arg(long, visible_alias = "port", value_delimiter = ',')]
+    #[arg(long, value_delimiter = ',')]
     ports: Option<Vec<String>>,
     /// Tags that select the service in the policy, separated by commas; "" for none
-    #[arg(long, visible_alias = "tag", value_delimiter = ',')]
+    #[arg(long, value_delimiter = ',')]
     tags: Option<Vec<String>>,
     /// Comment for administrators
     #[arg(long)]

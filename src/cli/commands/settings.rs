@@ -16,7 +16,6 @@ use crate::table::{Table, on_or_off};
 #[derive(Debug, Subcommand)]
 pub enum SettingsCommand {
     /// Show all settings or one, with the source of each value
-    #[command(visible_aliases = ["list", "ls"])]
     Get {
         /// Key of the setting, such as node.expiry
         key: Option<String>,
@@ -27,7 +26,6 @@ pub enum SettingsCommand {
         key: Option<String>,
     },
     /// Change a setting; the new value overrides the configuration file
-    #[command(visible_alias = "update")]
     Set(SetArgs),
     /// Return a setting to the operator's limit, the configuration file or its default
     Reset {

@@ -22,7 +22,6 @@ pub enum TailnetsCommand {
     /// Create a tailnet with its own users, nodes, keys and policy
     Create(CreateArgs),
     /// List the tailnets with their usage
-    #[command(visible_alias = "ls")]
     List,
     /// Show the URL, the quotas and the settings of a tailnet
     Show {

@@ -33,10 +33,8 @@ const OWNS_NODES_REMEDY: &str = "transfer the user's nodes with `nodes move`, de
 #[derive(Debug, Subcommand)]
 pub enum UsersCommand {
     /// Create a user
-    #[command(visible_aliases = ["c", "new"])]
     Create(CreateArgs),
     /// List users
-    #[command(visible_alias = "ls")]
     List(FilterArgs),
     /// Show users with their roles, groups and nodes; without a user, the same as `list`
     Show {
@@ -48,10 +46,8 @@ pub enum UsersCommand {
         filter: FilterArgs,
     },
     /// Rename a user
-    #[command(visible_alias = "mv")]
     Rename(RenameArgs),
     /// Delete users who own no nodes
-    #[command(visible_alias = "destroy")]
     Delete(UserArgs),
     /// List the deleted users who can be restored
     Deleted,
@@ -67,10 +63,10 @@ pub enum UsersCommand {
     /// Link users to their accounts at a new identity provider; they keep their nodes and access
     Link(LinkArgs),
     /// Manage roles, which determine the members of policy groups such as autogroup:admin
-    #[command(subcommand, visible_alias = "roles")]
+    #[command(subcommand)]
     Role(RoleCommand),
     /// Same as `users role set`
-    #[command(hide = true, aliases = ["set", "update"])]
+    #[command(hide = true)]
     SetRole(RoleArgs),
 }
 
@@ -80,7 +76,6 @@ pub enum RoleCommand {
     /// Set the role of a user; each user has one role
     Set(RoleArgs),
     /// List users with a role other than member
-    #[command(visible_alias = "ls")]
     List,
 }
 

@@ -38,7 +38,6 @@ pub enum WebhooksCommand {
         provider: Option<String>,
     },
     /// List webhooks and their queue lengths
-    #[command(visible_aliases = ["ls", "show"])]
     List {
         /// Show only the webhooks with these URLs or IDs
         #[arg(value_name = "WEBHOOK")]
@@ -63,7 +62,6 @@ pub enum WebhooksCommand {
         webhook: String,
     },
     /// Delete webhooks and their undelivered events
-    #[command(visible_aliases = ["remove", "del"])]
     Delete {
         /// URLs or IDs of the webhooks
         #[arg(required = true, value_name = "WEBHOOK")]

@@ -151,13 +151,11 @@ fn arity(command: &Command, arg: &str) -> Option<Arity> {
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
-
-    use super::super::{Cli, CommonCommand};
+    use super::super::{CommonCommand, tree};
     use super::*;
 
     fn reordered(line: &str) -> String {
-        let mut command = Cli::<CommonCommand>::command();
+        let mut command = tree::<CommonCommand>("headscale");
         command.build();
         let argv: Vec<String> = line.split(' ').map(str::to_owned).collect();
         resolve_switches(&command, reorder(&command, &argv)).join(" ")
@@ -215,7 +213,7 @@ mod tests {
         fn no_arguments_panic_and_none_are_lost(
             argv in proptest::collection::vec("(-{0,2}[a-z]{0,6}=?|nodes|users|list|--)", 0..8)
         ) {
-            let mut command = Cli::<CommonCommand>::command();
+            let mut command = tree::<CommonCommand>("headscale");
             command.build();
             let mut got = reorder(&command, &argv);
             let mut expected = argv;

@@ -67,25 +67,25 @@ pub enum CommonCommand {
     #[command(arg_required_else_help = true)]
     Api(ApiArgs),
     /// Manage users, who own nodes
-    #[command(subcommand, visible_alias = "user")]
+    #[command(subcommand)]
     Users(UsersCommand),
     /// List groups and their members
-    #[command(subcommand, visible_alias = "group")]
+    #[command(subcommand)]
     Groups(GroupsCommand),
     /// Manage users, with the table of headscale 0.22
-    #[command(subcommand, hide = true, aliases = ["namespace", "ns"])]
+    #[command(subcommand, hide = true)]
     Namespaces(UsersCommand),
     /// Manage pre-auth keys, which register nodes without an interactive login
-    #[command(subcommand, visible_aliases = ["preauthkey", "authkey", "pre"])]
+    #[command(subcommand)]
     Preauthkeys(PreauthkeysCommand),
     /// Manage the nodes of the tailnet
-    #[command(subcommand, visible_alias = "node")]
+    #[command(subcommand)]
     Nodes(NodesCommand),
     /// Manage nodes, with the table and the messages of headscale 0.22
-    #[command(subcommand, hide = true, alias = "machine")]
+    #[command(subcommand, hide = true)]
     Machines(NodesCommand),
     /// Manage subnet routes and exit nodes
-    #[command(subcommand, visible_aliases = ["route", "r"])]
+    #[command(subcommand)]
     Routes(RoutesCommand),
     /// List, approve or reject pending node registrations and SSH logins
     #[command(subcommand)]
@@ -97,19 +97,19 @@ pub enum CommonCommand {
     #[command(subcommand)]
     Access(AccessCommand),
     /// Manage keys for the REST API
-    #[command(subcommand, visible_alias = "apikey")]
+    #[command(subcommand)]
     Apikeys(ApikeysCommand),
     /// Manage OAuth clients for API v2
-    #[command(subcommand, visible_aliases = ["oauth-client", "oauthclients", "oauthclient", "oauth"])]
+    #[command(subcommand)]
     OauthClients(OauthClientsCommand),
     /// Manage federated identities, which let workloads log in without a stored secret
-    #[command(subcommand, visible_aliases = ["federated-identity", "federated"])]
+    #[command(subcommand)]
     FederatedIdentities(FederatedIdentitiesCommand),
     /// Show who created a credential or a node, and revoke stolen credentials
-    #[command(subcommand, visible_alias = "credential")]
+    #[command(subcommand)]
     Credentials(CredentialsCommand),
     /// Manage the names and addresses that are reserved for their previous owner
-    #[command(subcommand, visible_alias = "reservation")]
+    #[command(subcommand)]
     Reservations(ReservationsCommand),
     /// Set up, show and test single sign-on, and manage its grace period
     #[command(subcommand)]
@@ -129,10 +129,10 @@ pub enum CommonCommand {
     #[command(subcommand)]
     Settings(SettingsCommand),
     /// Manage services, which have one address on several hosts
-    #[command(subcommand, visible_alias = "service")]
+    #[command(subcommand)]
     Services(ServicesCommand),
     /// Manage webhooks, which receive events
-    #[command(subcommand, visible_alias = "webhook")]
+    #[command(subcommand)]
     Webhooks(WebhooksCommand),
     /// Manage the certificate from Let's Encrypt or another ACME authority
     #[command(subcommand)]

@@ -1,6 +1,5 @@
 use std::time::Duration;
 
-use hydrascale_api_types::creators::OffboardRequest;
 use hydrascale_proto::state::v1::SyncUser;
 use serde_json::json;
 
@@ -51,11 +50,9 @@ async fn offboarding_lists_the_mentions_and_warns_of_a_kept_secret_until_it_is_r
 }
 
 #[tokio::test]
-async fn offboarding_sends_and_accepts_the_field_name_of_0_1_0() {
+async fn offboarding_accepts_the_request_of_the_cli_of_0_2_0() {
     let (tailnet, _) = tailnet().await;
-    let request = OffboardRequest { revoke: vec!["all".to_owned()], ..Default::default() };
-    let body = json!(request);
-    assert_eq!(body, json!({"end": ["all"], "handOver": [], "successor": null}));
+    let body = json!({"end": ["all"], "handOver": [], "successor": null});
     let done = tailnet.ok("POST", "/user/1/offboard", body).await;
     assert_eq!(done["ended"].as_array().unwrap().len(), 3, "{done}");
 }
@@ -92,7 +89,7 @@ async fn a_refusal_by_a_rule_on_rights_is_audited_with_its_reason_but_invalid_in
     for (path, body, reason) in [
         ("/api/v2/tailnet/-/keys", key, "max_lifetime.api_v2"),
         ("/user/1/offboard", json!({}), "revoke it or hand it over"),
-        ("/user/1/offboard", json!({"end": ["hunter2"]}), ""),
+        ("/user/1/offboard", json!({"revoke": ["hunter2"]}), ""),
     ] {
         assert_eq!(tailnet.call("POST", path, Some(body)).await.0, 400);
         tokio::time::sleep(Duration::from_secs(61)).await;

@@ -26,7 +26,6 @@ const GROUPS: Kind<RequestableGroupJson> = Kind {
 #[derive(Debug, Subcommand)]
 pub enum GroupsCommand {
     /// List the groups that you can request, approve or manage
-    #[command(visible_alias = "ls")]
     List {
         /// Show only these groups; `groups show` lists their members
         #[arg(value_name = "GROUP", value_parser = parse_group)]
@@ -35,7 +34,6 @@ pub enum GroupsCommand {
     /// Make a group from the policy requestable, or change its settings
     Set(SetArgs),
     /// Stop accepting requests for groups and revoke temporary access; the policy is unchanged
-    #[command(visible_alias = "rm")]
     Delete {
         /// Names of the groups
         #[arg(required = true, value_name = "GROUP", value_parser = parse_group)]

@@ -30,7 +30,6 @@ const TOKENS: Kind<JoinTokenStatus> = Kind {
 #[derive(Debug, Subcommand)]
 pub enum JoinTokenCommand {
     /// Create a join token for one new replica; it is shown only once
-    #[command(visible_aliases = ["c", "new"])]
     Create {
         /// Lifetime of the token, such as 30m or 1d; at most 7d
         #[arg(short, long, default_value = "1h")]
@@ -38,7 +37,6 @@ pub enum JoinTokenCommand {
         expiration: Duration,
     },
     /// List join tokens
-    #[command(visible_alias = "ls")]
     List {
         /// Show only the tokens with these IDs
         #[arg(value_name = "ID")]

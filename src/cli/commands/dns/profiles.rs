@@ -24,7 +24,6 @@ const PROFILES: Kind<ProfileJson> = Kind {
 #[derive(Debug, Subcommand)]
 pub enum ProfilesCommand {
     /// List the profiles in the order in which they apply
-    #[command(visible_aliases = ["ls", "show"])]
     List {
         /// Show only the profiles of these groups or tags
         #[arg(value_name = "TARGET")]
@@ -37,7 +36,6 @@ pub enum ProfilesCommand {
     /// those of the tailnet.
     Set(ProfileArgs),
     /// Delete profiles
-    #[command(visible_aliases = ["remove", "del"])]
     Delete {
         /// Targets of the profiles: group:NAME or tag:NAME
         #[arg(required = true, value_name = "TARGET")]

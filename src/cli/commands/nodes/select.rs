@@ -18,7 +18,7 @@ pub struct NodeArgs {
     /// Name, address or ID of the node
     node: Option<String>,
     /// The node, as an alternative to the argument
-    #[arg(short, long, alias = "node", value_name = "NODE")]
+    #[arg(short, long, value_name = "NODE")]
     identifier: Option<String>,
 }
 
@@ -36,7 +36,7 @@ pub struct NodesArgs {
     #[arg(value_name = "NODE")]
     nodes: Vec<String>,
     /// The node, as an alternative to the argument
-    #[arg(short, long, alias = "node", value_name = "NODE")]
+    #[arg(short, long, value_name = "NODE")]
     identifier: Option<String>,
 }
 

@@ -23,7 +23,7 @@ pub struct OffboardArgs {
     #[command(flatten)]
     users: UserArgs,
     /// Revoke an item such as node:laptop, a kind such as auth-key, or all; can be repeated
-    #[arg(long, alias = "end", value_name = "WHAT", value_delimiter = ',')]
+    #[arg(long, value_name = "WHAT", value_delimiter = ',')]
     revoke: Vec<String>,
     /// Transfer an item, a kind or all to another user; the most specific entry wins
     #[arg(long, value_name = "WHAT", value_delimiter = ',')]

@@ -88,12 +88,9 @@ pub enum Remedy {
     SignNode,
     /// Bring the node online.
     ConnectNode,
-    // The CLI of 0.1.0 cannot decode new actions, so the following ones are sent as the nearest old one.
     /// Let a rule of `ssh` accept logins from the source at the node.
-    #[serde(rename = "addRule", skip_deserializing)]
     AllowLogin,
     /// Turn on IP forwarding in the system of the node, and connect it again.
-    #[serde(rename = "connectNode", skip_deserializing)]
     EnableForwarding,
 }
 
