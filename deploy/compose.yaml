@@ -134,4 +134,5 @@ networks:
   default:
     ipam: {config: [{subnet: 172.30.0.0/24}]}
 
+# Compose takes a name of one letter for a Windows drive, and silently does not mount that volume.
 volumes: {secret: {}, backups: {}, data-a: {}, data-b: {}, data-c: {}, ingress-state: {}, ingress-socket: {}}

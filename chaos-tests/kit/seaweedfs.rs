@@ -25,8 +25,8 @@ pub(crate) const VARIABLES: [(&str, &str); 3] = [
     ("AWS_SECRET_ACCESS_KEY", SECRET_KEY),
 ];
 
-/// Runs the program `$0` with the identities `$1`. It needs its own `/tmp`, or it would use the
-/// sockets of another scenario's server (`findings/seaweedfs-shared-sockets.sh`).
+/// Runs the program `$0` with the identities `$1`. It needs its own `/tmp`: SeaweedFS 4.18 names
+/// its sockets there only by port, and would replace those of another scenario's server.
 const SCRIPT: &str = r#"
 mount -t tmpfs tmpfs /tmp
 cd /tmp

@@ -29,8 +29,8 @@ pub(crate) async fn expiry(context: Context) -> Result<()> {
     laptop.expect_status("2099-01-01").await?;
     server.reach("laptop").await?;
 
-    // After a logout the client keeps the relay that a peer had before, so that relay must work
-    // (findings/tailscale-relogin-stale-relay.sh).
+    // After a logout and a login, client 1.102.5 keeps sending to the relay that a peer had before,
+    // although its netmap has the new one. So that relay must work.
     tailnet.cluster.up(leader).await?;
     laptop.run("logout").await?;
     let key = tailnet.create_key("--user alice").await?;

@@ -26,6 +26,7 @@ pub(crate) async fn joins(context: Context) -> Result<()> {
     std::fs::write(kiosk.home().join("syspolicy.json"), policy.to_string())?;
     let kiosk = kiosk.restart(Program::Tailscale).await?;
     kiosk.expect("syspolicy list", &options.control_url).await?;
+    // Without the flag, client 1.102.5 takes its own default for an unintended change of `LoginURL`.
     kiosk.run(&format!("up --login-server={}", options.control_url)).await?;
     kiosk.reach(server.hostname()).await
 }

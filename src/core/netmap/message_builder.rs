@@ -80,6 +80,7 @@ impl MessageBuilder {
     pub(super) fn finish(mut self, before: &State, after: &State) -> Option<MapResponse> {
         let differs = |id: &UserId| user_profile(before, *id) != user_profile(after, *id);
         if self.owners.iter().any(differs) {
+            // `tailscale status` of 1.102 shows the profiles of the last rebuild, not of a delta.
             self.force_rebuild();
         }
         let profiles = self.owners.into_iter().filter_map(|id| user_profile(after, id));
