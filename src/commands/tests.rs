@@ -203,17 +203,17 @@ fn foreign_time(text: &str) -> Option<(usize, String)> {
 fn the_version_has_no_empty_lines() {
     let os = std::env::consts::OS;
     let arch = std::env::consts::ARCH;
-    let text = format!("hydrascale version 0.2.0\nbuilt for: {os}/{arch}\n");
+    let text = format!("hydrascale version 0.3.0\nbuilt for: {os}/{arch}\n");
     assert_eq!(call(&environment(&[]), "hydrascale version", "").1, text);
     let json: serde_json::Value =
         call(&environment(&[]), "hydrascale version -o json", "").1.parse().unwrap();
-    assert!(json["version"] == "0.2.0" && json["go"]["arch"] == arch, "{json}");
+    assert!(json["version"] == "0.3.0" && json["go"]["arch"] == arch, "{json}");
 }
 
 #[test]
 fn the_program_answers_to_both_names() {
     let (code, out, _) = call(&environment(&[]), "/usr/bin/headscale version", "");
-    assert_eq!((code, out.lines().next()), (0, Some("headscale version 0.29.2+hydrascale.0.2.0")));
+    assert_eq!((code, out.lines().next()), (0, Some("headscale version 0.29.2+hydrascale.0.3.0")));
     let (code, out, _) = call(&environment(&[]), "headscale completion bash", "");
     assert!(code == 0 && out.contains("_headscale()"), "{code}");
     let (code, out, _) = call(&environment(&[]), "hydrascale -h", "");
