@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::{Node, State};
 use hydrascale_types::{NodeId, ReplicaId, Timestamp};
@@ -34,15 +33,10 @@ struct Offline {
 
 impl EphemeralNodes {
     /// Checks an accepted operation.
-    pub(crate) fn observe(
-        &mut self,
-        operation: &Operation<'_>,
-        level: u32,
-        found: &mut Vec<Violation>,
-    ) {
+    pub(crate) fn observe(&mut self, operation: &Operation<'_>, found: &mut Vec<Violation>) {
         let Operation { before, after, now, .. } = operation;
         for node in before.nodes().filter(|node| node.ephemeral && !after.is_online(node.id)) {
-            if let Some(stream) = before.map_stream(node.id).filter(|_| level >= LEVEL_0_2) {
+            if let Some(stream) = before.map_stream(node.id) {
                 let offline = Offline {
                     replica: stream.replica,
                     has_paused: stream.closed_at.is_none(),
@@ -57,7 +51,6 @@ impl EphemeralNodes {
         }
         // A stream that opens at a replica that has long been down ends in the same operation.
         if let Op::OpenMapStream(op) = operation.op
-            && level >= LEVEL_0_2
             && after.node(NodeId(op.node_id)).is_some_and(|node| node.ephemeral)
         {
             let replica = ReplicaId(op.replica_id);

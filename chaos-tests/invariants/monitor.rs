@@ -75,16 +75,16 @@ impl Monitor {
             paths::check(operation, &mut found);
             preconditions::check(operation, &mut found);
             history::check(operation, &mut found);
-            running_time::check(operation, step.ctx.level, &mut found);
+            running_time::check(operation, &mut found);
             settings::check(operation, &mut found);
-            work::check(operation, step.ctx.level, &mut found);
+            work::check(operation, &mut found);
             if position == 1 {
                 work::check_progress(operation, &mut found);
             }
             self.revoked.observe(operation, &mut found);
             self.deleted.observe(operation, &mut found);
             self.absences.observe(operation, &mut found);
-            self.ephemeral.observe(operation, step.ctx.level, &mut found);
+            self.ephemeral.observe(operation, &mut found);
             // Most commands find no deadline due.
             if position > 0 || !deadlines.writes.is_empty() {
                 self.credentials.observe(operation, step.ctx.index, &mut found);

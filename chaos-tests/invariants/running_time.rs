@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_types::{TailnetId, Timestamp};
 
@@ -16,7 +15,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(10);
 const DELETION_DELAY: Duration = Duration::from_hours(7 * 24);
 
 /// Checks an accepted operation.
-pub(crate) fn check(operation: &Operation<'_>, level: u32, found: &mut Vec<Violation>) {
+pub(crate) fn check(operation: &Operation<'_>, found: &mut Vec<Violation>) {
     let (before, after) = (operation.before.running_time(), operation.after.running_time());
     let measured = if let Op::RecordRunningTime(op) = operation.op {
         Duration::from_millis(op.elapsed_ms) + PAUSE_MAX
@@ -34,9 +33,7 @@ pub(crate) fn check(operation: &Operation<'_>, level: u32, found: &mut Vec<Viola
         "the running time went from {before:?} to {after:?} at {}",
         operation.now
     );
-    if level >= LEVEL_0_2 {
-        check_removals(operation, found);
-    }
+    check_removals(operation, found);
 }
 
 fn check_removals(operation: &Operation<'_>, found: &mut Vec<Violation>) {

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::{Entity, Node, State};
 use hydrascale_types::NodeId;
@@ -43,17 +42,15 @@ impl RevokedNodes {
 }
 
 /// Checks the amount of work of an accepted operation, and that the rest will be done.
-pub(crate) fn check(operation: &Operation<'_>, level: u32, found: &mut Vec<Violation>) {
+pub(crate) fn check(operation: &Operation<'_>, found: &mut Vec<Violation>) {
     let Operation { before, after, op, .. } = operation;
     let left = pending(after).count();
-    let continues = level >= LEVEL_0_2 && has_backlog(after, operation.now);
+    let continues = has_backlog(after, operation.now);
     require!(found, Bounded, left == 0 || continues, "no tick is due for {left} pending nodes");
-    if level >= LEVEL_0_2
-        && matches!(
-            op,
-            Op::SetUserSuspended(_) | Op::RevokeStolen(_) | Op::OffboardUser(_) | Op::Tick(_)
-        )
-    {
+    if matches!(
+        op,
+        Op::SetUserSuspended(_) | Op::RevokeStolen(_) | Op::OffboardUser(_) | Op::Tick(_)
+    ) {
         let is_changed = |old: &Node| {
             after.node(old.id).is_none_or(|new| new.owner_suspended != old.owner_suspended)
         };

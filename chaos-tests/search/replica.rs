@@ -88,7 +88,6 @@ impl Replica {
     pub(crate) fn run<T>(work: impl AsyncFnOnce(Self) -> T) -> T {
         block_on(async {
             let (cluster, control) = Tailnet::builder().start().await;
-            cluster.finalize_upgrade().await.expect("the only replica supports its own level");
             work(Self::new(cluster, control)).await
         })
     }

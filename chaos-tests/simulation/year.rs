@@ -130,7 +130,6 @@ fn run_jobs(tailnet: &mut Churn, config: &Config) -> Done<()> {
                 leader,
                 now,
                 running_time,
-                level: None,
             })
         };
         for _ in 0..job.rounds_max {

@@ -6,6 +6,7 @@
 //! The environment variable `HYDRASCALE_PREDECESSOR` contains the path of the previous executable.
 //! Without it the scenario is reported as skipped, and CI passes.
 
+mod first_release;
 mod peer;
 mod round;
 mod writes;
@@ -21,7 +22,7 @@ use hydrascale_kit::program::Program;
 use hydrascale_kit::tailnet::{Paths, Tailnet};
 use hydrascale_kit::traffic::requests::RequestLoop;
 use hydrascale_kit::{Context, Group, Scenario, homes, http, wait, web};
-use hydrascale_raft::{FEATURE_LEVELS, LEVEL_0_2};
+use hydrascale_raft::FEATURE_LEVELS;
 use serde_json::json;
 
 use self::peer::Peer;
@@ -37,9 +38,7 @@ const SETTLE_LIMIT: Duration = Duration::from_secs(60);
 const REQUEST_EVERY: Duration = Duration::from_millis(200);
 /// Log entries between two snapshots, and entries kept after one. A round has more.
 const SNAPSHOT_EVERY: u64 = 100;
-/// Command that needs the newest feature level.
-const NEW_COMMAND: [&str; 4] = ["settings", "set", "node.max_per_user", "50000"];
-/// Additional tailnet in which that command is tried too.
+/// Additional tailnet that exists during the whole upgrade.
 const TENANT: &str = "tenant";
 /// Indexes of the replicas `a`, `b` and `c`.
 const A: usize = 0;
@@ -53,7 +52,9 @@ pub(crate) fn group() -> Group {
         &[Program::Server, Program::Haproxy, Program::Tailscale],
         |context| Box::pin(drill(context)),
     );
-    Group::new("predecessor").release([scenario.with_input(PREDECESSOR)])
+    Group::new("predecessor")
+        .release([scenario.with_input(PREDECESSOR)])
+        .release(first_release::scenarios())
 }
 
 async fn drill(context: Context) -> Result<()> {
@@ -116,7 +117,6 @@ impl<'a> Upgrade<'a> {
         self.restart(A, Version::New).await?;
         self.check_no_config_warning().await?;
         self.check_dry_run().await?;
-        self.check_new_command_refused("upgrade replicas b, c first").await?;
         for (leader, witness) in [(B, A), (A, B)] {
             let round = Round::run(self.context, self.cluster, leader).await?;
             round.compare_outcomes(self.cluster, witness).await?;
@@ -158,14 +158,9 @@ impl<'a> Upgrade<'a> {
     async fn raise_level(&mut self) -> Result<()> {
         let before = self.cluster.status(A).await?["featureLevel"].take();
         ensure!(before == self.old_level, "the feature level rose early, to {before}");
-        self.check_new_command_refused("run `cluster upgrade finalize`").await?;
         let level = self.cluster.finalize_upgrade(A).await?;
         ensure!(level == u64::from(FEATURE_LEVELS.max), "the feature level is {level}");
         self.context.step(&format!("feature level {before} was raised to {level}"));
-        self.cluster.replica(A)?.command(&NEW_COMMAND).await?;
-        let [.., key, value] = NEW_COMMAND;
-        let read = self.cluster.replica(B)?.command(&["settings", "get", key]).await?;
-        ensure!(read["settings"][0]["value"] == value, "{read}");
         Round::run(self.context, self.cluster, B).await?;
         if level > self.old_level {
             self.stop(C).await?;
@@ -177,30 +172,14 @@ impl<'a> Upgrade<'a> {
         Ok(())
     }
 
-    async fn check_new_command_refused(&self, remedy: &str) -> Result<()> {
-        // A patch release has no new level.
-        if self.old_level == u64::from(FEATURE_LEVELS.max) {
-            return Ok(());
-        }
-        let as_tenant = [&NEW_COMMAND[..], &["--tailnet", TENANT]].concat();
-        for (words, remedy) in [(&NEW_COMMAND[..], remedy), (&as_tenant[..], "cluster's operator")]
-        {
-            let result = self.cluster.replica(A)?.command(words).await;
-            let error = result.err().context("the old level accepted the new command")?;
-            ensure!(error.to_string().contains(remedy), "expected {remedy:?} in: {error}");
-        }
-        Ok(())
-    }
-
-    /// Checks that neither version executes a dry run, and that 0.1.0 rejects it.
+    /// Checks that neither version executes a dry run.
     async fn check_dry_run(&self) -> Result<()> {
-        let old_status = if self.old_level < u64::from(LEVEL_0_2) { 404 } else { 200 };
-        for (index, status) in [(A, 200), (B, old_status)] {
+        for index in [A, B] {
             let replica = self.cluster.replica(index)?;
             let socket = Endpoint::Local(replica.socket());
             let body = r#"{"name": "previewed"}"#;
             let answer = http::post(&socket, "/api/v1/dry-run/user", body, SETTLE_LIMIT).await?;
-            ensure!(answer.status == status, "replica {}: {answer:?}", replica.name());
+            ensure!(answer.status == 200, "replica {}: {answer:?}", replica.name());
             let users = replica.command(&["users", "list"]).await?;
             ensure!(!users.to_string().contains("previewed"), "the dry run has created a user");
         }

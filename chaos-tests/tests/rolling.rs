@@ -31,7 +31,7 @@ const STALL_MAX: Duration = Duration::from_secs(1);
 /// Number of requests after each step. They take 1.5 s, so that a delay that is too long shows.
 const REQUESTS_AFTER: usize = 30;
 /// Feature level of the previous version, with which the replicas start.
-const OLD: &str = "\n  feature_level_max: 4";
+const OLD: &str = "\n  feature_level_max: 5";
 const NEW: &str = "";
 /// Clients with the replicas whose relays are their homes at first.
 const DIRECT: [(&str, usize); 2] = [("one", 0), ("two", 1)];

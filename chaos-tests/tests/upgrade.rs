@@ -19,7 +19,7 @@ const EQUAL_LIMIT: Duration = Duration::from_secs(30);
 /// Minimum number of registrations; a run with fewer proves nothing.
 const REGISTERED_MIN: usize = 50;
 /// Configuration with the feature level of the previous version.
-const OLD: &str = "\n  auto_upgrade: false\n  feature_level_max: 4";
+const OLD: &str = "\n  auto_upgrade: false\n  feature_level_max: 5";
 const NEW: &str = "\n  auto_upgrade: false";
 
 pub(crate) fn group() -> Group {
@@ -53,7 +53,7 @@ async fn drill(context: Context) -> Result<()> {
         let finalize = ["cluster", "upgrade", "finalize"];
         let refused = cluster.replica(2).ok()?.command(&finalize).await.err()?;
         let reason = format!("{refused:#}");
-        let named = reason.contains("replica b supports no feature level above 4");
+        let named = reason.contains("replica b supports no feature level above 5");
         named.then_some(())
     };
     let what = "raising the feature level is refused because b does not support it";
@@ -63,7 +63,7 @@ async fn drill(context: Context) -> Result<()> {
     context.step("one replica was downgraded and upgraded again");
 
     let raised = cluster.finalize_upgrade(2).await?;
-    ensure!(raised == 5, "the cluster was raised to feature level {raised}, expected 5");
+    ensure!(raised == 6, "the cluster was raised to feature level {raised}, expected 6");
     wait_phase(&cluster, "finished").await?;
     context.measured(
         "time of the rolling upgrade of three replicas with one downgrade",
@@ -73,7 +73,7 @@ async fn drill(context: Context) -> Result<()> {
     cluster.terminate(0).await?;
     cluster.configure(0, OLD)?;
     let told = |line: &str| {
-        line.contains("the cluster has feature level 5") && line.contains("start it with")
+        line.contains("the cluster has feature level 6") && line.contains("start it with")
     };
     cluster.start_expecting_exit(0, told).await?;
     cluster.configure(0, NEW)?;

@@ -9,7 +9,7 @@ mod space;
 mod status;
 mod token;
 
-pub use hydrascale_machine::{LEVEL_0_2, Levels};
+pub use hydrascale_machine::{FEATURE_LEVELS, Levels};
 
 pub use self::clock::{CLOCK_TOLERANCE, TimeState};
 pub use self::key_id::KeyId;

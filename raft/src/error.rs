@@ -102,6 +102,20 @@ pub enum StartError {
         /// Format or feature level of the directory.
         reason: String,
     },
+    /// The directory has a feature level that this version can only convert.
+    #[error(
+        "the data directory {} has feature level {level}, which is too old for this version. The \
+         directory is unchanged. Stop all replicas and run `hydrascale cluster convert`; or, to \
+         avoid downtime, run version 0.2.0 on all replicas and `hydrascale cluster upgrade \
+         finalize` first",
+        path.display()
+    )]
+    Unconverted {
+        /// Path of the directory.
+        path: PathBuf,
+        /// Feature level of the directory.
+        level: u32,
+    },
     /// The store cannot be opened.
     #[error(
         "cannot open the store in {}; if its files are damaged, replace this replica with a new \
@@ -163,6 +177,7 @@ impl StartError {
             | Self::ForeignDir { .. }
             | Self::Damaged { .. }
             | Self::OtherVersion { .. }
+            | Self::Unconverted { .. }
             | Self::Level(_) => true,
             Self::NoIdentity { .. }
             | Self::HalfRestored(_)

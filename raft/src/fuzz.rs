@@ -18,7 +18,7 @@ pub fn fuzz(input: &[u8]) {
     match kind % 11 {
         0 => decode(input, message::append_from_proto),
         1 => decode(input, message::append_reply_from_proto),
-        2 => decode(input, |request| message::vote_request_from_proto(request, Vote::new(1, 1))),
+        2 => decode(input, message::vote_request_from_proto),
         3 => decode(input, message::vote_reply_from_proto),
         4 => decode(input, message::transfer_from_proto),
         5 => decode(input, message::transfer_reply_from_proto),

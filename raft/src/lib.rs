@@ -53,8 +53,8 @@ pub use hydrascale_admin::{
     JoinTokenStatus, KeyId, MemberStatus, ROUND_TRIP_MAX, Role, Status, TimeState,
 };
 pub use hydrascale_machine::{
-    ApplyContext, Effects, FEATURE_LEVELS, LEVEL_0_2, LevelError, Levels, MachineError, ReplicaId,
-    Row, RowWrite, StateMachine,
+    ApplyContext, Effects, FEATURE_LEVELS, LevelError, Levels, MachineError, ReplicaId, Row,
+    RowWrite, StateMachine,
 };
 
 pub use self::backup::{

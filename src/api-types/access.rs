@@ -88,7 +88,6 @@ pub const REVOKE_ACCESS: Endpoint<NoBody, AccessRequestJson, 1> =
         .openapi("endAccess", "Withdraw a request, or revoke its access now")
         .parameters(&[REQUEST_ID]);
 
-// A route of its own, because 0.1.0 would ignore a body and approve the full time.
 pub const APPROVE_ACCESS_FOR: Endpoint<ShorterTime, AccessRequestJson, 1> = Endpoint::v1(
     Post,
     "/access/request/{id}/approve-for",

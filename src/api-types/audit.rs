@@ -40,7 +40,7 @@ pub struct RecordsResponse {
     /// Value of `before` or `after` for the next page; absent on the last one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
-    /// The filter `object`, if it was applied. Version 0.1.0 ignores it.
+    /// The filter `object`, if it was applied.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub object: Option<String>,
 }

@@ -2,7 +2,6 @@
 
 pub mod attributes;
 pub mod c2n;
-pub mod device_approval;
 
 use hydrascale_state::rights::Area::{Devices, Routes};
 use hydrascale_types::Timestamp;

@@ -177,8 +177,8 @@ pub struct AccessResponse(pub AccessList);
 pub struct Preview {
     pub gained: AccessList,
     pub lost: AccessList,
-    /// All effects; absent in the response of version 0.1.0.
-    #[serde(default, rename = "dryRun")]
-    pub dry_run: Option<DryRun>,
+    /// All effects.
+    #[serde(rename = "dryRun")]
+    pub dry_run: DryRun,
     pub warnings: Vec<String>,
 }

@@ -139,7 +139,6 @@ struct Member {
 #[schema(rename_all = "camelCase")]
 struct Announcement {
     version: String,
-    config_digest: String,
     /// DERP region of its relay.
     region_id: Option<u64>,
     streams: u64,

@@ -115,7 +115,6 @@ fn v1_routes() -> Routes {
         .merge(v1::prune::routes())
         .merge(v1::inventory::routes())
         .merge(v1::logins::routes())
-        .merge(v1::device_approval::routes())
         .merge(v1::settings::routes())
         .merge(v1::dns::routes())
         .merge(v1::policy::routes())

@@ -197,7 +197,6 @@ async fn nodes_are_expired_renamed_and_routed() {
     assert_eq!(tailnet.call("POST", "/node/1/rename/node-b", None).await.0, 400);
     let node = tailnet.ok("POST", "/node/1/rename/desk", json!({})).await;
     assert_eq!(node["node"]["givenName"], "desk");
-    tailnet.ok("POST", "/cluster/upgrade/finalize", json!({})).await;
     let (status, reserved) = tailnet.call("POST", "/node/1/rename/wpad", None).await;
     assert_eq!(status, 400);
     let detail = reserved["detail"].as_str().unwrap();
@@ -251,7 +250,6 @@ async fn a_made_up_login_is_registered_and_a_rejected_one_is_not() {
 #[tokio::test]
 async fn the_restart_lock_goes_to_one_replica_that_the_quorum_can_spare() {
     let tailnet = TestTailnet::new().await;
-    tailnet.ok("POST", "/cluster/upgrade/finalize", json!({})).await;
     let lock = async |id: u64| {
         let path = format!("/cluster/replica/{id}/restart-lock");
         let (_, body) = tailnet.call("POST", &path, None).await;

@@ -109,9 +109,6 @@ pub enum ClientError {
     /// The body of the request cannot be written as JSON.
     #[error("cannot encode the request")]
     Encode(#[source] serde_json::Error),
-    /// The replica at this address has no dry runs.
-    #[error("a dry run needs version 0.2.0, and {0} is older: upgrade it; nothing was changed")]
-    NoDryRun(String),
     /// `--dry-run` has stopped the command before its write. The program prints this as a result.
     #[error("dry run: nothing was changed")]
     Previewed {
@@ -192,7 +189,7 @@ impl ApiResponse {
         let text = problem(self.status, &self.body);
         if text.contains("no such API route") {
             return format!(
-                "{} has no such API route: this command needs version 0.2.0; upgrade the server",
+                "{} has no such API route: upgrade the server to the version of this command",
                 self.address
             );
         }

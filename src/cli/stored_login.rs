@@ -60,7 +60,7 @@ impl StoredLogin {
     }
 }
 
-/// Format of the file. Version 0.1.0 reads and writes only the current login.
+/// Format of the file.
 #[derive(Serialize, Deserialize)]
 struct LoginFile {
     #[serde(flatten)]

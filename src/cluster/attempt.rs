@@ -13,7 +13,6 @@ use std::sync::Arc;
 use hydrascale_proto::state::v1::caller::Credential;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Caller, Done, Precondition};
-use hydrascale_raft::LEVEL_0_2;
 use hydrascale_state::{Authority, Part, State, state_changed};
 use parking_lot::Mutex;
 
@@ -47,11 +46,6 @@ enum Phase {
 }
 
 impl Cluster {
-    /// Returns true if commands can carry preconditions, and this replica accepts writes.
-    pub fn can_skip_read(&self) -> bool {
-        !self.refuses_requests() && self.status().feature_level >= Some(LEVEL_0_2)
-    }
-
     /// Runs a write on the local state, and once more if that state turns out to be outdated.
     ///
     /// # Errors
@@ -75,7 +69,7 @@ impl Cluster {
 impl Attempt {
     /// Starts an attempt on the local state; `None` if the request must read first.
     pub fn tentative(cluster: &Cluster) -> Option<Arc<Self>> {
-        cluster.can_skip_read().then(|| {
+        (!cluster.refuses_requests()).then(|| {
             // Read before the state, so that the state is not older.
             let index = cluster.applied_index();
             let phase = Phase::Tentative(Some(Vec::new())).into();

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::LEVEL_0_2;
 
 use self::event::AuditEvent;
 use super::error::ProposeError;
@@ -29,22 +28,6 @@ impl Cluster {
     ) -> Result<pb::Done, ProposeError> {
         let op = self.admit(op, Proposer::System(&event.actor)).await?;
         self.inner.proposals.propose(event.attach(op, self.replica_id(), None, None)).await
-    }
-
-    /// Like [`Self::propose_audited`], for a change that has no record below `LEVEL_0_2`.
-    ///
-    /// # Errors
-    /// As [`Self::propose`].
-    pub async fn propose_audited_from_0_2(
-        &self,
-        op: Op,
-        event: AuditEvent,
-    ) -> Result<pb::Done, ProposeError> {
-        if self.status().feature_level >= Some(LEVEL_0_2) {
-            Box::pin(self.propose_audited(op, event)).await
-        } else {
-            Box::pin(self.propose(op)).await
-        }
     }
 
     /// Records a request whose effect is not a command, before it is executed. If the log does not

@@ -2,7 +2,7 @@
 //!
 //! [`hydrascale_raft`] defines the format; this module interprets the rows.
 
-mod abandoned;
+pub(crate) mod abandoned;
 mod branch;
 mod file;
 mod saved;

@@ -9,8 +9,8 @@
 //!   introduction, proof over callee's time ──►   (only in a conflict, after a valid proof)
 //! ```
 //!
-//! A proof is a MAC under a secret that every backup contains. Unless the callee runs 0.1.0, the
-//! caller appends a second MAC under the Noise key, which a sealed backup does not reveal.
+//! A proof is a MAC under a secret that every backup contains. The caller appends a second MAC
+//! under the Noise key, which a sealed backup does not reveal.
 
 mod choice;
 mod knowledge;
@@ -187,8 +187,7 @@ impl Cluster {
         let is_member = trust == Trust::Reached
             && matches!(place, Place::Member(_))
             && other.cluster_id == self.status().cluster_id;
-        let runs_0_1 = other.standing.is_none();
-        let is_undisputed = other.is_undisputed || (runs_0_1 && other.has_quorum);
+        let is_undisputed = other.is_undisputed;
         let has_news = if is_member {
             self.with_knowledge(|knowledge, own| {
                 knowledge.merge(own, &other, Instant::now());
@@ -203,7 +202,7 @@ impl Cluster {
         if has_news {
             let own = Introduction { rival: Bytes::new(), ..self.introduction() };
             let signed = self.sign(&own, &context);
-            question.caller = Some(if runs_0_1 { signed } else { self.add_key_proof(signed) });
+            question.caller = Some(self.add_key_proof(signed));
             io.ask(route, question.encode_to_vec()).await;
         }
         is_member.then_some(is_undisputed)

@@ -89,7 +89,6 @@ pub(super) struct ThisReplica {
     pub(super) history: Arc<History>,
     path_links: Arc<PathLinks>,
     pub(super) has_acme_settings: AtomicBool,
-    pub(super) has_withdrawn_alarms: AtomicBool,
     pub(super) join_settings: OnceLock<JoinSettings>,
     pub(super) key_reloads: OnceLock<mpsc::Sender<KeyReloadReply>>,
     own_config: Reloadable<pb::ConfigSummary>,
@@ -152,7 +151,6 @@ impl Cluster {
             stale_service: Arc::new(StaleService::new()),
             history: Arc::new(History::new()),
             has_acme_settings: AtomicBool::new(false),
-            has_withdrawn_alarms: AtomicBool::new(false),
             join_settings: OnceLock::new(),
             key_reloads: OnceLock::new(),
             own_config: Reloadable::default(),
@@ -367,6 +365,7 @@ impl Cluster {
     }
 
     /// Returns the reports of [`Self::update_node`] that are not committed yet, the oldest first.
+    #[cfg(any(test, feature = "testing"))]
     pub fn pending_reports(&self) -> Vec<pb::UpdateNode> {
         self.inner.soft.pending_reports()
     }

@@ -31,8 +31,6 @@ pub struct JobInput<'a> {
     pub now: Timestamp,
     /// Running time of the cluster. Use it instead of `now` to decide what to delete.
     pub running_time: &'a RunningTime,
-    /// Feature level of the cluster, if it is known.
-    pub level: Option<u32>,
 }
 
 /// Recurring work of the leader.

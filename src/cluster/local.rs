@@ -169,7 +169,7 @@ impl LocalControl {
                 term: 1,
                 membership_index: 1,
                 members: vec![member(ReplicaId(1), "local".to_owned())],
-                feature_level: Some(FEATURE_LEVELS.min),
+                feature_level: Some(FEATURE_LEVELS.max),
                 ..Status::default()
             },
             tokens: Vec::new(),
@@ -466,7 +466,6 @@ impl Consensus for LocalConsensus {
     }
 
     fn raise_level(&self) -> BoxFuture<'_, Result<u32, ProposeError>> {
-        self.control.log.lock().status.feature_level = Some(FEATURE_LEVELS.max);
         ready(Ok(FEATURE_LEVELS.max)).boxed()
     }
 }

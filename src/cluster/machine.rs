@@ -11,7 +11,9 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::{ApplyContext, Effects, MachineError, Row, RowWrite, StateMachine};
+use hydrascale_raft::{
+    ApplyContext, Effects, FEATURE_LEVELS, MachineError, Row, RowWrite, StateMachine,
+};
 use hydrascale_state::State;
 use hydrascale_tailnets::{Changes, DecodedRow, Loader, Tailnets};
 use hydrascale_types::{TailnetId, Timestamp};
@@ -22,6 +24,7 @@ use tracing::level_filters::LevelFilter;
 use tracing::{Level, Span};
 
 use super::backup::CarryOver;
+use super::backup::abandoned::describe_refusals;
 use super::backup::trigger::needs_backup;
 use super::metrics::JOURNAL_EVICTIONS;
 use super::proposals::transfer::TransferMeter;
@@ -50,6 +53,7 @@ pub struct Machine {
     pub(super) transfers: Mutex<Option<TransferMeter>>,
     new_keys: Option<NewKeys>,
     carry_over: Option<Arc<CarryOver>>,
+    refused_by_conversion: Mutex<Vec<String>>,
 }
 
 #[derive(Default)]
@@ -80,6 +84,7 @@ impl Machine {
             transfers: Mutex::default(),
             new_keys: None,
             carry_over: None,
+            refused_by_conversion: Mutex::default(),
         }
     }
 
@@ -93,6 +98,12 @@ impl Machine {
     #[must_use]
     pub fn with_carry_over(self, carry_over: Option<Arc<CarryOver>>) -> Self {
         Self { carry_over, ..self }
+    }
+
+    /// Describes the changes in the log of an unsupported feature level that today's rules have
+    /// refused. Only the conversion of a data directory applies such a log.
+    pub fn refused_by_conversion(&self) -> Vec<String> {
+        self.refused_by_conversion.lock().clone()
     }
 
     /// Returns the newest published state of the first tailnet.
@@ -226,6 +237,10 @@ impl StateMachine for Machine {
         let applied = self
             .measure(id, &command, bytes, || working.tailnets.apply(&ctx, id, &command))
             .map_err(|error| halt("this version cannot apply the command", error))?;
+        if ctx.level < FEATURE_LEVELS.min {
+            let refused = describe_refusals(ctx.index, id, &command, &applied.outcome);
+            self.refused_by_conversion.lock().extend(refused);
+        }
         let change = applied.changes.additional.get(&id).unwrap_or(&applied.changes.first);
         JOURNAL_EVICTIONS.fetch_add(change.journal_evictions, Ordering::Relaxed);
         working.changes.merge(applied.changes);
@@ -237,6 +252,17 @@ impl StateMachine for Machine {
             outcome: hydrascale_state::encode_outcome(applied.outcome),
             set_time_ms: applied.set_time.map(Timestamp::unix_ms),
         })
+    }
+
+    fn migrate(&self, ctx: &ApplyContext) -> Vec<RowWrite> {
+        // The rules of the lowest level also read the rows of the levels before it.
+        if ctx.level <= FEATURE_LEVELS.min {
+            return Vec::new();
+        }
+        let mut working = self.working.lock();
+        let applied = working.tailnets.migrate(Timestamp::from_unix_ms(ctx.now_ms));
+        working.changes.merge(applied.changes);
+        applied.writes
     }
 
     fn describe(&self, command: &[u8]) -> String {

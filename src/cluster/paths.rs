@@ -11,11 +11,9 @@ mod table;
 mod tests;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use hydrascale_proto::state::v1 as pb;
-use hydrascale_raft::LEVEL_0_2;
 use hydrascale_state::{Node, PathReport, Paths, PathsVersion};
 use hydrascale_types::{NodeId, ReplicaId, TailnetId};
 use parking_lot::Mutex;
@@ -42,9 +40,6 @@ pub struct PathReports {
     view: Arc<View>,
     links: Arc<PathLinks>,
     table: Mutex<Table>,
-    /// Reports from [`Self::show_updates`].
-    updates: Mutex<Vec<Arc<PathReport>>>,
-    has_level: AtomicBool,
     changes: watch::Sender<usize>,
     check: Notify,
     store: Notify,
@@ -76,8 +71,6 @@ impl PathReports {
             view: Arc::clone(view),
             links: Arc::clone(links),
             table: Mutex::new(Table::new(here, incarnation)),
-            updates: Mutex::default(),
-            has_level: AtomicBool::new(false),
             changes: watch::Sender::new(0),
             check: Notify::new(),
             store: Notify::new(),
@@ -89,21 +82,6 @@ impl PathReports {
     pub(crate) fn spawn(self: &Arc<Self>, proposals: Proposals, tasks: &mut JoinSet<()>) {
         tasks.spawn(Arc::clone(self).run_checks());
         tasks.spawn(Arc::clone(self).run_batches(proposals));
-    }
-
-    /// Returns true if the cluster has the feature level for [`Self::report`]. Below it, paths are
-    /// part of [`crate::Cluster::update_node`].
-    pub fn is_enabled(&self, node: &Node) -> bool {
-        // The status can lag behind the state.
-        node.paths_version.is_set() || self.has_level()
-    }
-
-    /// Caches the result, because the status is expensive to copy and the level never falls.
-    fn has_level(&self) -> bool {
-        let has_level = self.has_level.load(Ordering::Relaxed)
-            || self.consensus.status().feature_level >= Some(LEVEL_0_2);
-        self.has_level.fetch_or(has_level, Ordering::Relaxed);
-        has_level
     }
 
     /// Registers that a session requests the node's map stream. Until the guard is dropped, reports
@@ -126,38 +104,14 @@ impl PathReports {
     }
 
     fn receive(&self, report: &Arc<PathReport>) {
-        if self.has_level() {
-            self.update(|table, context| table.handle_message(context, report));
-            self.check.notify_one();
-        }
-    }
-
-    /// Shows the paths of these uncommitted commands in the netmaps of this replica, in place of
-    /// those of the last call. It serves outages below `LEVEL_0_2`.
-    pub fn show_updates(&self, updates: &[pb::UpdateNode]) {
-        let state = self.view.state();
-        let reports = updates.iter().zip(1..).filter_map(|(update, counter)| {
-            let node = state.node(NodeId(update.node_id)).filter(|node| !self.is_enabled(node))?;
-            Some(Arc::new(PathReport {
-                node_id: node.id,
-                node_key: node.node_key,
-                replica: ReplicaId(update.replica_id),
-                // These reports do not outlive this process.
-                incarnation: u64::MAX,
-                version: PathsVersion { index: update.known_stream?.index, counter },
-                paths: Paths::of_update(update)?,
-            }))
-        });
-        *self.updates.lock() = reports.collect();
-        self.changes.send_modify(|_| {});
+        self.update(|table, context| table.handle_message(context, report));
+        self.check.notify_one();
     }
 
     /// Returns the reports for [`hydrascale_state::State::with_paths`]. A report leaves the list
     /// only after [`crate::Cluster::changed`] includes its commit.
     pub fn pending(&self) -> Vec<Arc<PathReport>> {
-        let mut reports = self.updates.lock().clone();
-        reports.extend(self.table.lock().reports().cloned());
-        reports
+        self.table.lock().reports().cloned().collect()
     }
 
     /// Subscribes to the changes of [`Self::pending`] that affect netmaps. The value is a wrapping

@@ -42,7 +42,7 @@ impl Cluster {
         let status = self.status();
         let tailnets = self.tailnets();
         let state = tailnets.first();
-        let own = self.comparable_config(&self.own_config().get());
+        let own = self.own_config().get();
         let stored = |member: &MemberStatus| {
             let config = state.replica(member.id)?.config.as_ref()?;
             Some((member.id, config))
@@ -314,7 +314,6 @@ fn announced(tailnets: &Tailnets, id: ReplicaId) -> Option<AnnouncedStatus> {
     let replica = tailnets.first().replica(id)?;
     Some(AnnouncedStatus {
         version: replica.version.clone(),
-        config_digest: replica.config_digest.clone(),
         region_id: replica.region_id,
         streams: count_streams(tailnets, id),
         home_node_count: replica.region_id.map_or(0, |region| count_home_nodes(tailnets, region)),

@@ -15,7 +15,6 @@ use futures::future::join_all;
 use hydrascale_policy::Permissions;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::LEVEL_0_2;
 use hydrascale_runtime::timers::ticks;
 use hydrascale_state::{AUDIT_APPROVAL_ACTION, AUDIT_WITHDRAWAL_ACTION, Node, NodeChange, State};
 use hydrascale_types::NodeId;
@@ -124,7 +123,6 @@ impl RouteApprover {
         if self.due.is_empty() {
             return proposals;
         }
-        let level = self.cluster.status().feature_level;
         while proposals.len() < IN_FLIGHT_MAX
             && let Some(id) = self.due.pop_first()
         {
@@ -135,7 +133,7 @@ impl RouteApprover {
             let proposal = state
                 .node(id)
                 .zip(permissions)
-                .and_then(|(node, permissions)| next_update(&state, permissions, node, level));
+                .and_then(|(node, permissions)| next_update(&state, permissions, node));
             proposals.extend(proposal);
             // One node can read the whole policy, and thousands can be due.
             tokio::task::coop::consume_budget().await;
@@ -188,9 +186,7 @@ pub(crate) fn next_update(
     state: &State,
     permissions: &Permissions,
     node: &Node,
-    level: Option<u32>,
 ) -> Option<RouteUpdate> {
-    let is_0_2 = level >= Some(LEVEL_0_2);
     let (op, action) = match permissions.learned_routes_update(state, node) {
         Some(learned) => {
             let action = (!learned.withdrawn.is_empty()).then_some(AUDIT_WITHDRAWAL_ACTION);
@@ -198,13 +194,13 @@ pub(crate) fn next_update(
         }
         None => {
             let approval =
-                pb::ApproveRoutes { revertible: is_0_2, ..due_approval(state, permissions, node)? };
+                pb::ApproveRoutes { revertible: true, ..due_approval(state, permissions, node)? };
             let action = if approval.routes.is_empty() {
                 AUDIT_WITHDRAWAL_ACTION
             } else {
                 AUDIT_APPROVAL_ACTION
             };
-            (Op::ApproveRoutes(approval), is_0_2.then_some(action))
+            (Op::ApproveRoutes(approval), Some(action))
         }
     };
     let mut target = format!("node {}", node.id);

@@ -31,8 +31,7 @@ pub(crate) async fn measure(first: &Cluster, config: &Reloadable<Config>) {
         // The planned interval counts, so even a jump of the monotonic clock adds no more.
         let op = measurement(first.now(), interval);
         sleep(interval).await;
-        let is_supported = first.status().feature_level >= Some(required_level(&op));
-        if is_supported && let Err(error) = Box::pin(first.propose(op)).await {
+        if let Err(error) = Box::pin(first.propose(op)).await {
             tracing::debug!(%error, "cannot record the running time");
         }
         let retention = config.get().retention(&first.state());

@@ -183,7 +183,7 @@ impl Sandbox {
         let state = self.state();
         let permissions = self.policy(&state).permissions().unwrap_or_default();
         candidates(&state)
-            .filter_map(|node| next_update(&state, &permissions, node, Some(self.context.level)))
+            .filter_map(|node| next_update(&state, &permissions, node))
             .map(|update| match update.event {
                 Some(event) => event.attach(update.op, NO_REPLICA, None, None),
                 None => update.op,
@@ -198,7 +198,6 @@ impl Sandbox {
             leader: NO_REPLICA,
             now: self.context.now,
             running_time: &self.tailnets.first().running_time(),
-            level: Some(self.context.level),
         })
     }
 }

@@ -3,10 +3,9 @@
 //! A replica may start with an outdated file, so a start alone changes nothing. Each key is decided
 //! by itself, so that the change of one key does not bring along the outdated values of others.
 
-use hydrascale_config::digest_key;
+use hydrascale_config::{CLIENT_SETTINGS, digest_key};
 use hydrascale_findings::FindingCode;
 use hydrascale_proto::state::v1::{ConfigSummary, Settings};
-use hydrascale_raft::LEVEL_0_2;
 use hydrascale_state::State;
 use hydrascale_state::settings::{FileSettings, Setting};
 
@@ -47,7 +46,8 @@ impl File<'_> {
                 continue;
             }
             let differs = |other: &FileSettings| other.get(setting).is_some_and(|old| old != value);
-            if in_force.get(setting) != Some(value) && is_due(&[digest_key(setting)], &differs) {
+            let is_new = in_force.get(setting) != Some(value);
+            if lacks(&in_force, setting) || is_new && is_due(&[digest_key(setting)], &differs) {
                 next.set(setting, value);
             }
         }
@@ -59,6 +59,13 @@ impl File<'_> {
             next.fields.replica_grace = own.fields.replica_grace;
         }
         (next != in_force).then(|| next.to_proto())
+    }
+
+    /// Returns true if `state` lacks a client setting, which this file then provides at once.
+    pub(super) fn fills_gap(&self, state: &State) -> bool {
+        state.file_settings().is_some_and(|in_force| {
+            Setting::in_file().any(|setting| lacks(&in_force, setting)) && self.due(state).is_some()
+        })
     }
 
     /// Returns true if the value follows from a key that had another meaning in version 0.1.0.
@@ -81,17 +88,13 @@ impl File<'_> {
     }
 }
 
-impl Cluster {
-    /// Returns the summary without the digest that a replica of 0.1.0 lacks for the same file, as
-    /// long as the cluster can have such replicas.
-    pub(crate) fn comparable_config(&self, summary: &ConfigSummary) -> ConfigSummary {
-        let mut comparable = summary.clone();
-        if self.status().feature_level < Some(LEVEL_0_2) {
-            comparable.shared_keys.retain(|shared| shared.key != Setting::ExpirySsoOnly.key());
-        }
-        comparable
-    }
+/// Data of version 0.1.0 has no client settings. They do not wait for the replicas to agree, because
+/// the defaults would apply meanwhile, and those allow more than any of the files may.
+fn lacks(in_force: &FileSettings, setting: Setting) -> bool {
+    CLIENT_SETTINGS.contains(&setting) && in_force.get(setting).is_none()
+}
 
+impl Cluster {
     /// Returns true if, for one of `keys`, more replicas have one other value than have this
     /// replica's. A leader must not apply such a value to the cluster: its file may be outdated.
     pub fn is_outvoted(&self, keys: &[&str]) -> bool {
@@ -215,18 +218,24 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn client_settings_are_replicated_only_once_the_cluster_has_their_level() {
-        let mut replicas = Replicas::with(OLD).await;
-        for id in 1..=3 {
-            replicas.restart(id, "expiry: 1h, expiry_warning: 5m").await;
+    async fn a_state_without_client_settings_takes_those_of_the_first_replica_that_starts() {
+        let (cluster, control) = Tailnet::builder().start().await;
+        for id in 2..=3 {
+            cluster.ok(announcement(id, OLD).up).await;
         }
-        let cluster = &replicas.cluster;
-        assert!(replicas.expires());
         assert_eq!(cluster.state().file_settings().unwrap().to_proto().values, []);
-        cluster.finalize_upgrade().await.unwrap();
-        sleep(Duration::from_secs(2)).await;
-        assert_eq!(cluster.state().settings().unwrap().expiry_warning, Duration::from_mins(5));
+        let mut replicas = Replicas { cluster, control, running: [None, None, None] };
+        replicas.restart(1, "expiry: 1h, client_version: {minimum: '1.90'}").await;
+        let state = replicas.cluster.state();
+        assert_eq!(state.settings().unwrap().minimum_release.unwrap().to_string(), "1.90.0");
+        assert!(!replicas.expires(), "other values wait for the other replicas");
+    }
 
+    #[tokio::test(start_paused = true)]
+    async fn a_value_of_the_api_hides_the_file_without_a_warning() {
+        let replicas = Replicas::with("expiry: 1h, expiry_warning: 5m").await;
+        let cluster = &replicas.cluster;
+        assert_eq!(cluster.state().settings().unwrap().expiry_warning, Duration::from_mins(5));
         cluster.ok(op::change_setting("node.expiry_warning", Some(0))).await;
         cluster.ok(op::change_setting("node.max_per_user", Some(3))).await;
         let own = announcement(1, "expiry: 1h, expiry_warning: 5m").up.config.unwrap();
@@ -265,32 +274,6 @@ mod tests {
         assert!(replicas.expires());
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn codes_of_configuration_findings_are_announced_only_after_the_upgrade() {
-        let replicas = Replicas::with(NEW).await;
-        replicas.control.join(ReplicaId(2)).await.unwrap();
-        let mut failed = announcement(2, NEW);
-        let summary = failed.up.config.as_mut().unwrap();
-        summary.warnings.push("bad file; fix it".to_owned());
-        summary.findings.push(pb::ConfigFinding {
-            code: "config_reload_failed".to_owned(),
-            problem: "bad file".to_owned(),
-            remedy: "fix it".to_owned(),
-        });
-        replicas.running[1].as_ref().unwrap().0.replace(failed);
-        let code = async || {
-            sleep(Duration::from_secs(1)).await;
-            let findings = replicas.cluster.report().findings;
-            let found = findings.iter().find(|found| found.replicas == [ReplicaId(2)]).unwrap();
-            assert_eq!(found.to_string(), "replica local-2: bad file; fix it");
-            found.code.name()
-        };
-        assert_eq!(code().await, "unclassified");
-        replicas.cluster.finalize_upgrade().await.unwrap();
-        replicas.cluster.ok(op::create_user("alice")).await;
-        assert_eq!(code().await, "config_reload_failed");
-    }
-
     const OIDC_EXPIRY: &str = "oidc: {expiry: 30d}";
 
     /// Runs replica 1 with a file; returns `node.expiry_sso_only` and the warnings about the expiry.
@@ -309,11 +292,6 @@ mod tests {
     async fn an_upgrade_keeps_the_meaning_of_oidc_expiry_and_warns_until_the_file_decides() {
         for (decision, expected) in [("expiry: 30d", false), ("expiry_sso_only: true", true)] {
             let (cluster, _control) = Tailnet::builder().start().await;
-            run_with(&cluster, OIDC_EXPIRY).await;
-            let stored = cluster.state().replica(ReplicaId(1)).unwrap().config.clone().unwrap();
-            assert_eq!(digest_of(&stored, "node.expiry_sso_only"), None);
-
-            cluster.finalize_upgrade().await.unwrap();
             let (is_sso_only, warnings) = run_with(&cluster, OIDC_EXPIRY).await;
             assert!(!is_sso_only);
             assert!(warnings.len() == 1 && warnings[0].contains("0.1.0"), "{warnings:?}");
@@ -327,7 +305,6 @@ mod tests {
         for first_file in ["", OIDC_EXPIRY] {
             let control = LocalControl::new(Tailnet::builder().now());
             let cluster = control.handle(ReplicaId(1));
-            cluster.finalize_upgrade().await.unwrap();
             run_with(&cluster, first_file).await;
             assert_eq!(run_with(&cluster, OIDC_EXPIRY).await, (true, vec![]));
         }

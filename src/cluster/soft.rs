@@ -140,6 +140,7 @@ impl SoftState {
     }
 
     /// Returns the reports that are in flight or queued, the oldest first.
+    #[cfg(any(test, feature = "testing"))]
     pub(super) fn pending_reports(&self) -> Vec<pb::UpdateNode> {
         let queue = self.queue.lock();
         let in_flight = queue.in_flight.iter().filter_map(|op| {

@@ -20,7 +20,6 @@ use anyhow::{Context as _, ensure};
 use hydrascale_api_types::cluster::{ClusterReport, GET_CLUSTER_STATUS};
 use hydrascale_cli::{Context, Output, Value};
 use hydrascale_config::ServerUrl;
-use hydrascale_raft::{LEVEL_0_2, Levels};
 use hydrascale_types::ReplicaId;
 
 pub(super) use self::args::SetupArgs;
@@ -38,8 +37,6 @@ pub(super) async fn run(
         Some(SetupCommand::Token { replace }) => {
             let api = context.api()?;
             let report = api.call(GET_CLUSTER_STATUS.call([])).await?;
-            let own = report.member(report.status.replica_id);
-            check_token_support(own.and_then(|member| member.status.feature_levels))?;
             let replaces = replace.map(|wanted| find_lost_replica(&report, &wanted)).transpose()?;
             let token = summary::create_token(api, replaces).await?;
             let line = summary::join_line(&token);
@@ -55,16 +52,6 @@ pub(super) async fn run(
             Box::pin(set_up(&args, &host, context)).await
         }
     }
-}
-
-/// Version 0.1.0 would answer the request for a setup token with an ordinary token.
-fn check_token_support(server_levels: Option<Levels>) -> anyhow::Result<()> {
-    ensure!(
-        server_levels.is_none_or(|levels| levels.max >= LEVEL_0_2),
-        "setup tokens need version 0.2.0; upgrade and restart the server, or use `hydrascale \
-         cluster join-token create`"
-    );
-    Ok(())
 }
 
 /// Finds a member by its id or name. A typo must not remove a healthy one.

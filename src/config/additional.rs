@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use hydrascale_net::tailnet_path::tailnet_url;
-use hydrascale_netmap_config::{DnsConfig, FeatureConfig, NetmapConfig};
+use hydrascale_netmap_config::{DnsConfig, NetmapConfig};
 use hydrascale_proto::state::v1::{TailnetEntry, TailnetProvider};
 use hydrascale_state::State;
 use ipnet::IpNet;
@@ -69,7 +69,7 @@ impl Config {
                 certificates: entry.certificates && self.dns.certificates,
                 ..DnsConfig::default()
             },
-            features: FeatureConfig::from(&defaults(&providers)),
+            has_short_logins: defaults(&providers).expiry_warning.is_zero(),
             replicas_serve_server_url: self.replicas_serve_server_url(),
             lists_replicas: self.cluster.dial_plan,
             needs_acme: self.acme.is_some(),

@@ -33,7 +33,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use hydrascale_netmap_config::{DnsConfig, FeatureConfig, NetmapConfig};
+use hydrascale_netmap_config::{DnsConfig, NetmapConfig};
 
 pub use self::additional::ServiceConfig;
 pub use self::address::parse_ascii_domain;
@@ -72,7 +72,7 @@ pub use self::sections::telemetry_settings::{LogConfig, LogFormat, OtlpConfig};
 pub use self::sections::webhooks::WebhooksConfig;
 pub use self::settings::{SettingError, find_setting, parse_setting};
 pub use self::shared::{ShareError, SharedConfig};
-pub use self::summary::{digest_key, settings_digests};
+pub use self::summary::{CLIENT_SETTINGS, digest_key, settings_digests};
 use self::values::Values;
 
 /// Complete, validated configuration of a replica.
@@ -269,7 +269,7 @@ impl Config {
         NetmapConfig {
             tailnet_name: self.server_url.host().to_owned(),
             dns: self.dns.clone(),
-            features: FeatureConfig::from(&self.tailnet.settings),
+            has_short_logins: false,
             replicas_serve_server_url: self.replicas_serve_server_url(),
             lists_replicas: self.cluster.dial_plan,
             needs_acme: self.acme.is_some(),

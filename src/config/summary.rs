@@ -2,18 +2,14 @@
 
 mod audited;
 
-use std::time::Duration;
-
 use hydrascale_findings::{Finding, FindingCode};
-use hydrascale_netmap_config::{DnsConfig, FeatureConfig};
 use hydrascale_proto::state::v1::{ConfigFinding, ConfigSummary, KeyDigest};
+use hydrascale_state::Settings;
 use hydrascale_state::settings::{FileSettings, Setting};
-use hydrascale_state::{MaxLifetimes, Settings};
-use ipnet::{Ipv4Net, Ipv6Net};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{Config, PolicyMode};
+use super::Config;
 use crate::sections::derp_sources::DerpLocation;
 use crate::sections::dns_provider::DnsProviderConfig;
 use crate::sections::oidc::ProviderConfig;
@@ -25,6 +21,16 @@ const LINE_CHARS_MAX: usize = 512;
 /// Maximum number of compared keys: enough for 16 identity providers.
 const SHARED_KEYS_MAX: usize = 256;
 const MAX_LIFETIME: &str = "max_lifetime";
+
+/// Settings that netmaps pass on to clients.
+pub const CLIENT_SETTINGS: [Setting; 6] = [
+    Setting::Logtail,
+    Setting::Taildrop,
+    Setting::AutoUpdate,
+    Setting::MinimumRelease,
+    Setting::RecommendedRelease,
+    Setting::ExpiryWarning,
+];
 
 impl Config {
     /// Returns the digests of the keys that must be equal on all replicas, and the messages for
@@ -97,27 +103,6 @@ impl Config {
         self.oidc.providers.iter().filter_map(ProviderConfig::lasting_access)
     }
 
-    /// Returns one digest (32 hex digits) of the main shared settings, for the cluster status.
-    pub fn shared_digest(&self) -> String {
-        #[derive(Serialize)]
-        struct Shared<'a> {
-            server_url: &'a str,
-            tailnet: SharedSettings,
-            features: FeatureConfig,
-            dns: &'a DnsConfig,
-            verify_clients: bool,
-            policy_mode: PolicyMode,
-        }
-        digest(&Shared {
-            server_url: self.server_url.as_str(),
-            tailnet: SharedSettings::from(&self.tailnet.settings),
-            features: FeatureConfig::from(&self.tailnet.settings),
-            dns: &self.dns,
-            verify_clients: self.derp.verify_clients,
-            policy_mode: self.policy.mode,
-        })
-    }
-
     /// Returns parsed values, so that `1h` equals `60m` and a default equals its value. They contain
     /// no paths, which may differ, and no secrets, which could be guessed from a digest.
     #[rustfmt::skip]
@@ -161,7 +146,6 @@ impl Config {
 }
 
 /// Returns the digests that [`Config::summary`] has for the values that are present in `file`.
-/// The default of a setting that is newer than 0.1.0 has no digest.
 pub fn settings_digests(file: &FileSettings) -> Vec<(&'static str, Option<String>)> {
     let mut settings = file.fields.clone();
     let mut keys = vec!["prefixes.v4", "prefixes.v6"];
@@ -196,46 +180,12 @@ fn settings_values(settings: &Settings) -> Vec<(&'static str, Value)> {
     let defaults = Settings::default();
     for setting in Setting::in_file().filter(|setting| digest_key(*setting) != MAX_LIFETIME) {
         // The default of a newer setting has no digest, as on a replica that does not know the key.
-        let is_in_0_1 = !setting.is_keyed() || FeatureConfig::SETTINGS.contains(&setting);
-        if is_in_0_1 || settings.get(setting) != defaults.get(setting) {
+        let is_always_compared = !setting.is_keyed() || CLIENT_SETTINGS.contains(&setting);
+        if is_always_compared || settings.get(setting) != defaults.get(setting) {
             values.push((setting.key(), settings.json(setting)));
         }
     }
     values
-}
-
-/// Input of [`Config::shared_digest`]. It never changes, so that all versions get the same digest.
-#[derive(Serialize)]
-struct SharedSettings {
-    ipv4_prefix: Option<Ipv4Net>,
-    ipv6_prefix: Option<Ipv6Net>,
-    random_allocation: bool,
-    ephemeral_inactivity: Duration,
-    node_expiry: Option<Duration>,
-    login_ttl: Duration,
-    nodes_per_user_max: u32,
-    nodes_per_key_max: u32,
-    max_lifetimes: MaxLifetimes,
-    prune_after: Option<Duration>,
-    reuses_names: bool,
-}
-
-impl From<&Settings> for SharedSettings {
-    fn from(settings: &Settings) -> Self {
-        Self {
-            ipv4_prefix: settings.ipv4_prefix,
-            ipv6_prefix: settings.ipv6_prefix,
-            random_allocation: settings.random_allocation,
-            ephemeral_inactivity: settings.ephemeral_inactivity,
-            node_expiry: settings.node_expiry,
-            login_ttl: settings.login_ttl,
-            nodes_per_user_max: settings.nodes_per_user_max,
-            nodes_per_key_max: settings.nodes_per_key_max,
-            max_lifetimes: settings.max_lifetimes(),
-            prune_after: settings.prune_after,
-            reuses_names: settings.reuses_names,
-        }
-    }
 }
 
 fn key_digest((key, value): (String, Value)) -> KeyDigest {
@@ -263,7 +213,7 @@ fn provider_values(provider: &ProviderConfig) -> impl Iterator<Item = (String, V
         ("scim", json!(provider.scim.as_ref().map(|scim| scim.required))),
     ];
     let block = provider.block();
-    // 0.1.0 lacks this key, so the default has no digest.
+    // Other versions compare the same digests, and have none for this default.
     let weaker = (!provider.auth_time_required).then_some(("auth_time_required", Value::Bool(false)));
     values.into_iter().chain(weaker).map(move |(key, value)| (format!("{block}.{key}"), value))
 }

@@ -377,11 +377,11 @@ fn secrets_do_not_show() {
 }
 
 #[test]
-fn the_digest_covers_what_replicas_share_and_nothing_else() {
-    let one = check(MINIMAL).unwrap().shared_digest();
-    let elsewhere = check(&format!("{MINIMAL}listen_addr: 0.0.0.0:1\n")).unwrap().shared_digest();
-    let other = check(&MINIMAL.replace("1.1.1.1", "9.9.9.9")).unwrap().shared_digest();
-    assert_eq!(one.len(), 32);
+fn the_digests_cover_what_replicas_share_and_nothing_else() {
+    let one = check(MINIMAL).unwrap().summary().shared_keys;
+    let elsewhere =
+        check(&format!("{MINIMAL}listen_addr: 0.0.0.0:1\n")).unwrap().summary().shared_keys;
+    let other = check(&MINIMAL.replace("1.1.1.1", "9.9.9.9")).unwrap().summary().shared_keys;
     assert_eq!(one, elsewhere);
     assert_ne!(one, other);
 }

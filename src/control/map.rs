@@ -143,11 +143,11 @@ async fn handle_in_tailnet(
     let cluster = session.control.cluster();
     let guard = request.stream.then(|| cluster.paths().begin_stream(&node, session.start));
     let report = Report { session, request, body, is_separate: is_report };
-    let has_sent_paths = report.send_paths(&node);
+    report.send_paths(&node);
     // Without a barrier, a lagging replica compares the rest of the report with outdated values,
     // and stamps it as older than the node's move to this replica.
     let has_barrier = match is_report {
-        true => has_sent_paths && session.has_caught_up(),
+        true => session.has_caught_up(),
         false => session.take_recent_login(),
     };
     let stale = !has_barrier && !wait_for_read_barrier(session).await?;
@@ -161,9 +161,7 @@ async fn handle_in_tailnet(
     let Some(node) = still_there.filter(|node| node.node_key == request.node_key) else {
         return Err(Reply::text(StatusCode::NOT_FOUND, "node not found"));
     };
-    // The feature level may have risen during the wait.
-    let has_sent_paths = has_sent_paths || report.send_paths(node);
-    report.store(node, stale, has_sent_paths)?;
+    report.store(node, stale)?;
     if is_report {
         session.control.streams().metrics().headscale.reported();
         return Ok(None);

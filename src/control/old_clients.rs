@@ -39,7 +39,7 @@ pub(super) async fn refuse_unsupported(session: &Session, body: RecvStream) -> R
 /// Returns the error for a login of this release, if it is below `node.client_version.minimum`.
 pub(super) fn login_error(session: &Session, release: Option<Release>) -> Option<String> {
     let state = session.control.cluster().state();
-    let minimum = session.control.streams().config().features.settings(&state).minimum_release?;
+    let minimum = session.control.streams().config().settings(&state).minimum_release?;
     let release = release.filter(|release| *release < minimum)?;
     Some(format!(
         "Tailscale {release} is too old for this network: update it to {minimum} or newer"

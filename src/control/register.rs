@@ -181,7 +181,7 @@ impl Registration {
         &mut self,
         tailnet: Option<&str>,
     ) -> Result<Option<RegisterResponse>, Reply> {
-        if self.request.auth_key().is_some() || !self.session.control.cluster().can_skip_read() {
+        if self.request.auth_key().is_some() || self.session.control.cluster().refuses_requests() {
             return Ok(None);
         }
         let Some(session) = self.session.for_new_node(tailnet, &self.request).await else {
@@ -265,7 +265,7 @@ impl Registration {
         });
         let cluster = self.session.control.cluster();
         let event = self.logout_event(&cluster.state());
-        let done = match cluster.propose_audited_from_0_2(op, event).await {
+        let done = match cluster.propose_audited(op, event).await {
             Ok(done) => done,
             // A concurrent request has already logged the node out.
             Err(ProposeError::Refused(refusal)) if refusal.code() == RefusalCode::NotFound => {

@@ -14,7 +14,7 @@ use crate::report::{Check, Check::Cluster, Report};
 
 pub(crate) async fn fetch(client: ClientConfig) -> Result<ClusterReport, ClientError> {
     let client = ApiClient::new(client)?;
-    Ok(client.call(GET_CLUSTER_STATUS.call([])).await?.with_legacy_warnings())
+    Ok(client.call(GET_CLUSTER_STATUS.call([])).await?)
 }
 
 /// Adds the warnings, and the faults that `cluster status` shows in its headline and its table.
@@ -85,15 +85,6 @@ fn add_findings(cluster: &ClusterReport, report: &mut Report) {
     for finding in &cluster.findings {
         report.include(Cluster, finding, local_check(cluster, finding));
     }
-    // Version 0.1.0 sends no severities, but a replica that is not ready must still be an error.
-    if cluster.findings.iter().all(|finding| finding.code == FindingCode::Unclassified) {
-        for member in cluster.status.members.iter().map(|member| &member.status) {
-            if member.fault.is_some() && member.sync_ms.is_some() {
-                let problem = format!("replica {} is not ready", member.name);
-                report.error(Cluster, problem, "see the warning about this replica");
-            }
-        }
-    }
 }
 
 /// Returns the check on this host that looks for the same problem as `finding`.
@@ -112,7 +103,7 @@ mod tests {
     fn run(status: Value) -> Report {
         let status: ClusterReport = serde_json::from_value(status).unwrap();
         let mut report = Report::default();
-        add_findings(&status.with_legacy_warnings(), &mut report);
+        add_findings(&status, &mut report);
         report
     }
 

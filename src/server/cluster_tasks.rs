@@ -58,11 +58,7 @@ pub(super) fn spawn_cluster_tasks(
             ..init.clone()
         },
         init_check: init_check.clone(),
-        up: pb::ReplicaUp {
-            config_digest: config.shared_digest(),
-            config: Some(config.summary()),
-            ..up.clone()
-        },
+        up: pb::ReplicaUp { config: Some(config.summary()), ..up.clone() },
     };
     let announcement = Reloadable::from(of(config));
     let reloaded = announcement.clone();

@@ -188,7 +188,7 @@ impl Follower {
             action: "dns.load".to_owned(),
             target: format!("{records} in total"),
         };
-        let proposed = cluster.propose_audited_from_0_2(op, event).await;
+        let proposed = cluster.propose_audited(op, event).await;
         proposed.map_err(|error| NotApplied::Cluster(error.to_string()))?;
         tracing::info!(%path, records, "DNS records file applied");
         Ok(())

@@ -17,7 +17,7 @@ use hydrascale_config::{Config, PolicyMode};
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_policy::{Document, PolicyErrors, PolicyUsers, Warnings, hidden_characters};
 use hydrascale_proto::state::v1::SetPolicy;
-use hydrascale_raft::{LEVEL_0_2, Replica};
+use hydrascale_raft::Replica;
 use hydrascale_state::{POLICY_BYTES_MAX, State};
 use tokio::io::AsyncReadExt;
 use tokio::sync::{Notify, oneshot};
@@ -192,9 +192,7 @@ impl PolicyFile {
                 return Ok(());
             }
             let replaces = match plan(&state, &self.text, is_changed) {
-                Plan::Keep if is_changed && self.renews(&state, cluster) => {
-                    state.current_policy_version()
-                }
+                Plan::Keep if is_changed && self.renews(&state) => state.current_policy_version(),
                 Plan::Keep => {
                     tracing::info!(path = %self.path.display(), "policy file is up to date");
                     return Ok(());
@@ -218,7 +216,7 @@ impl PolicyFile {
                 }
                 Plan::Replace(version) => version,
             };
-            let next = state.for_next_policy(cluster.status().feature_level, None);
+            let next = state.for_next_policy(None);
             self.log_warnings(&self.check(Arc::new(next)).await?);
             let op = SetPolicy {
                 text: self.text.clone(),
@@ -274,18 +272,14 @@ impl PolicyFile {
     /// may have updated since.
     async fn reload(&mut self, cluster: &Cluster) -> Result<(), PolicyFileError> {
         self.read().await?;
-        let is_changed =
-            self.settled.as_ref() != Some(&self.text) || self.renews(&cluster.state(), cluster);
+        let is_changed = self.settled.as_ref() != Some(&self.text) || self.renews(&cluster.state());
         self.apply(cluster, is_changed).await
     }
 
     /// Returns true if the text is in force, and ignores the case of e-mail addresses only once it is
     /// set again.
-    fn renews(&self, state: &State, cluster: &Cluster) -> bool {
-        cluster.status().feature_level >= Some(LEVEL_0_2)
-            && state
-                .policy()
-                .is_some_and(|policy| !policy.ignores_email_case && policy.text == self.text)
+    fn renews(&self, state: &State) -> bool {
+        state.policy().is_some_and(|policy| !policy.ignores_email_case && policy.text == self.text)
     }
 }
 
@@ -398,12 +392,13 @@ async fn store(cluster: &Cluster, op: SetPolicy, is_reload: bool) -> Result<(), 
         target: String::new(),
     };
     let command = cluster.with_references(op).await.into();
-    cluster.propose_audited_from_0_2(command, event).await.map(drop)
+    cluster.propose_audited(command, event).await.map(drop)
 }
 
 #[cfg(test)]
 mod tests {
     use hydrascale_cluster::testing::{Start as _, Tailnet, op};
+    use hydrascale_proto::state::v1::PolicyRow;
 
     use super::*;
 
@@ -437,7 +432,6 @@ mod tests {
     #[tokio::test]
     async fn a_reload_is_a_change_by_a_user_and_a_start_is_not() {
         let cluster = cluster_with(&[]).await;
-        cluster.finalize_upgrade().await.unwrap();
         for (text, is_reload) in [("{}", false), (r#"{"acls": []}"#, true)] {
             let (mut file, _dir) = file(text).await;
             file.apply(&cluster, is_reload).await.unwrap();
@@ -447,14 +441,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_reload_sets_a_policy_from_before_the_upgrade_again_and_a_start_does_not() {
-        let cluster = cluster_with(&["{}"]).await;
-        cluster.finalize_upgrade().await.unwrap();
-        let (mut file, _dir) = file("{}").await;
-        file.apply(&cluster, false).await.unwrap();
-        assert!(!cluster.state().ignores_email_case());
-        file.reload(&cluster).await.unwrap();
-        assert!(cluster.state().ignores_email_case());
+    async fn a_reload_renews_only_a_policy_that_needs_the_exact_case_of_addresses() {
+        let mut net = Tailnet::builder().with(op::set_policy("{}")).build();
+        let (file, _dir) = file("{}").await;
+        assert!(!file.renews(&net.state));
+        net.edit_rows("policies", |row: &mut PolicyRow| row.ignores_email_case = false);
+        assert!(file.renews(&net.state));
     }
 
     /// Returns a policy file with this text that has been read, and its directory, which exists

@@ -177,7 +177,6 @@ impl RunningReplica {
             tracing::warn!("some clients did not disconnect in time");
         }
         self.relay.shutdown(RELAY_SHUTDOWN_TIMEOUT).await;
-        self.cluster.withdraw_new_alarms().await;
         drop(self.outage_recorder);
         self.replica.shutdown().await;
         self.stun.shutdown().await;

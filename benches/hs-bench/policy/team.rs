@@ -145,7 +145,11 @@ impl Team {
     /// Applies a command. A refusal is an error.
     fn apply(&mut self, op: Op) -> anyhow::Result<(u64, Change)> {
         self.index += 1;
-        let ctx = ApplyContext { index: self.index, now: NOW, level: 1 };
+        let ctx = ApplyContext {
+            index: self.index,
+            now: NOW,
+            level: hydrascale_machine::FEATURE_LEVELS.max,
+        };
         let applied = self.state.apply(&ctx, &Command { op: Some(op) })?;
         match applied.outcome.result {
             Some(outcome::Result::Done(done)) => Ok((done.id, applied.change)),

@@ -50,7 +50,6 @@ impl Replica {
             ..Default::default()
         });
         let (cluster, log) = Tailnet::builder().at(START).with(key).start().await;
-        cluster.finalize_upgrade().await.unwrap();
         cluster.ok(LocalControl::up(OTHER_REPLICA)).await;
         // As the leader's task for reserved names does.
         let names =
@@ -100,7 +99,6 @@ impl Replica {
                 leader: ReplicaId(1),
                 now: self.now(),
                 running_time: &state.running_time(),
-                level: self.cluster.status().feature_level,
             });
             for command in due {
                 drop(self.cluster.propose(command).await);

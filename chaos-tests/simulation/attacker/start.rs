@@ -69,7 +69,7 @@ pub(super) async fn tailnet(replica: &Replica, dice: &Dice) {
         r#"POST /v2/tailnet/-/keys {"keyType":"client","scopes":["services"]}"#,
         r#"POST /v2/tailnet/-/keys {"keyType":"client","scopes":["oauth_keys:read"]}"#,
         r#"PUT /v1/access/group/group:prod {"requesters":["autogroup:member"],"approvers":["group:leads"],"maxDurationMs":3600000}"#,
-        &format!(r#"PUT /v1/device-approval {{"required":{}}}"#, dice.chance(15)),
+        &format!(r#"PATCH /v1/settings {{"device_approval":{}}}"#, dice.chance(15)),
     ] {
         replica.must(request).await;
     }

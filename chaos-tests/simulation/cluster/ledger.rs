@@ -46,7 +46,7 @@ pub(crate) struct Ledger {
 
 struct Committed {
     ctx: hydrascale_state::ApplyContext,
-    /// `None` for a command of an additional tailnet, which background tasks propose.
+    /// `None` for a migration, and for a command of an additional tailnet.
     op: Option<Op>,
     tag: usize,
     writes: Vec<RowWrite>,
@@ -172,6 +172,37 @@ impl Ledger {
         }
     }
 
+    /// Checks the writes with which one replica has converted its rows to a new feature level.
+    pub(super) fn migrated(&mut self, ctx: &ApplyContext, writes: &[RowWrite]) {
+        let index = ctx.index;
+        // A cluster that starts at the new level has no rows to convert.
+        if self.state_at(index).tailnet().is_none() && writes.is_empty() {
+            return;
+        }
+        if index > self.newest().0 {
+            let now = Timestamp::from_unix_ms(ctx.now_ms);
+            let mut expected = self.run.migrate(now).unwrap_or_else(|failure| {
+                violation(format!("migration: {failure}"));
+                Vec::new()
+            });
+            expected.extend(writes.iter().filter(|write| is_of_additional_tailnet(write)).cloned());
+            count("feature levels raised");
+            let committed = Committed {
+                ctx: hydrascale_state::ApplyContext { index, now, level: ctx.level },
+                op: None,
+                tag: usize::MAX,
+                writes: expected,
+                outcome: Bytes::new(),
+                state: Arc::new(self.run.state().clone()),
+                applied_at: passed(),
+            };
+            self.entries.insert(index, committed);
+        }
+        if self.entries.get(&index).is_none_or(|first| first.writes != writes) {
+            violation(format!("equal state at equal index: the migrations at {index} differ"));
+        }
+    }
+
     fn commit(
         &mut self,
         ctx: hydrascale_state::ApplyContext,
@@ -183,9 +214,6 @@ impl Ledger {
         note(&[7, index, tag as u64, op.as_ref().map_or(0, Op::encoded_len) as u64]);
         tracing::debug!(index, at = ?passed(), ?op, "simulation commits a command");
         check_time(&ctx);
-        if self.entries.values().next_back().is_some_and(|last| last.ctx.level < ctx.level) {
-            count("feature levels raised");
-        }
         let proposal = &mut self.proposals[tag];
         if let Some(first) = proposal.index.replace(index) {
             violation(format!(

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use hydrascale_cluster::{Consensus, Machine, MemberChange, ProposeError, ReadError};
 use hydrascale_raft::{
-    Acknowledgements, ApplyContext, Effects, MachineError, Outage, Replica, Row, SealingKeys,
-    StateMachine, Status,
+    Acknowledgements, ApplyContext, Effects, MachineError, Outage, Replica, Row, RowWrite,
+    SealingKeys, StateMachine, Status,
 };
 use hydrascale_types::{ReplicaId, Timestamp};
 use parking_lot::Mutex;
@@ -72,6 +72,12 @@ impl StateMachine for ObservedMachine {
         let tag = usize::from_be_bytes(*tag);
         self.ledger.lock().applied(ctx, tag, command, &effects);
         Ok(effects)
+    }
+
+    fn migrate(&self, ctx: &ApplyContext) -> Vec<RowWrite> {
+        let writes = self.machine.migrate(ctx);
+        self.ledger.lock().migrated(ctx, &writes);
+        writes
     }
 
     fn publish(&self, applied: u64) {

@@ -22,7 +22,7 @@ impl Draw<'_> {
     }
 
     pub(super) fn stage_restore(&self) -> Drawn<v1::StageRestore> {
-        let ctx = ApplyContext { index: 0, now: self.now, level: FEATURE_LEVELS.min };
+        let ctx = ApplyContext { index: 0, now: self.now, level: FEATURE_LEVELS.max };
         let mut live = self.state.clone();
         live.apply(&ctx, &v1::Command { op: Some(v1::Tick {}.into()) })
             .map_err(|_| Needs("Tick"))?;

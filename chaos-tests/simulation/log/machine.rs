@@ -45,12 +45,7 @@ impl Run {
         let before = self.state.clone();
         let applied = apply(&mut self.state, &ctx, &command)?;
         self.now = applied.set_time.unwrap_or(ctx.now);
-        for write in &applied.writes {
-            match write {
-                RowWrite::Put(row) => self.rows.insert(row.key.clone(), row.value.clone()),
-                RowWrite::Delete(key) => self.rows.remove(key),
-            };
-        }
+        self.store(&applied.writes);
         first_of(self.monitor.observe(&Step {
             ctx: &ctx,
             command: &command,
@@ -67,6 +62,26 @@ impl Run {
             self.reload()?;
         }
         Ok(applied)
+    }
+
+    /// Converts the state to a new feature level, and checks that a second run changes nothing.
+    pub(crate) fn migrate(&mut self, now: Timestamp) -> Result<Vec<RowWrite>, Failure> {
+        let writes = self.state.migrate(now).writes;
+        self.store(&writes);
+        let again = self.state.clone().migrate(now).writes;
+        if !again.is_empty() {
+            return Err(Failure::new("Migration", format!("a second run wrote {again:?}")));
+        }
+        self.reload().map(|()| writes)
+    }
+
+    fn store(&mut self, writes: &[RowWrite]) {
+        for write in writes {
+            match write {
+                RowWrite::Put(row) => self.rows.insert(row.key.clone(), row.value.clone()),
+                RowWrite::Delete(key) => self.rows.remove(key),
+            };
+        }
     }
 
     /// Checks the rows, and loads the state with which later results are compared.

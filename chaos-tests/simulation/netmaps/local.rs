@@ -287,7 +287,6 @@ fn a_restored_node_may_have_temporary_region_names_only_at_first() {
     block_on_paused(Box::pin(async {
         let mut replica = Replica::start(1, Generator::for_cluster(1)).await;
         let cluster = replica.cluster.clone();
-        cluster.finalize_upgrade().await.unwrap();
         cluster.ok(op::set_policy(policy)).await;
         cluster.ok(op::create_user("alice")).await;
         cluster.ok(Op::from(auth_key("alice", 1))).await;

@@ -6,21 +6,21 @@
 //! message uses a feature of a higher level, so programs of the previous level understand all of
 //! them until the raise.
 //!
-//! | level | features |
+//! | level | version |
 //! |---|---|
-//! | 3 | all commands, snapshots and messages of version 0.1.0 |
-//! | 4 | the same; it excludes programs that expect a text in a stored refusal |
-//! | 5 | everything that version 0.2.0 adds |
+//! | 3, 4 | 0.1.0; this version only converts such data |
+//! | 5 | 0.2.0 |
+//! | 6 | 0.3.0 |
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 /// Feature levels that this program supports.
-pub const FEATURE_LEVELS: Levels = Levels { min: 3, max: LEVEL_0_2 };
+pub const FEATURE_LEVELS: Levels = Levels { min: 5, max: 6 };
 
-/// Feature level of version 0.2.0. Below it, replicas store and send only what 0.1.0 can read.
-pub const LEVEL_0_2: u32 = 5;
+/// Lowest feature level of a data directory that this program can convert.
+pub const CONVERTIBLE_LEVEL_MIN: u32 = 3;
 
 /// Range of feature levels, both ends included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +35,12 @@ impl Levels {
     /// Returns true if the range includes `level`.
     pub fn includes(self, level: u32) -> bool {
         (self.min..=self.max).contains(&level)
+    }
+
+    /// Returns the levels whose data a program with this range can read while no replica runs.
+    #[must_use]
+    pub fn offline(self) -> Self {
+        Self { min: self.min.min(CONVERTIBLE_LEVEL_MIN), max: self.max }
     }
 
     /// Checks that a program with this range can be a replica of a cluster at level `active`.
@@ -79,8 +85,7 @@ pub enum LevelError {
     /// The cluster's level is below the supported range: an upgrade skipped a version.
     #[error(
         "the cluster has feature level {active}, but this replica supports {supported}: first \
-         upgrade all replicas to an intermediate version and complete that upgrade, or run \
-         `backup create` with the cluster's version and `backup restore` with this one"
+         upgrade all replicas to an intermediate version, and run `cluster upgrade finalize`"
     )]
     TooNew {
         /// Level of the cluster.

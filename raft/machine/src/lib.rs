@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-pub use self::levels::{FEATURE_LEVELS, LEVEL_0_2, LevelError, Levels};
+pub use self::levels::{CONVERTIBLE_LEVEL_MIN, FEATURE_LEVELS, LevelError, Levels};
 pub use self::reason::Reason;
 pub use self::replica_id::ReplicaId;
 pub use self::replica_names::ReplicaNames;
@@ -90,6 +90,12 @@ pub trait StateMachine: Send + Sync + 'static {
     /// Only if continuing would make this replica's state differ from the others'; the replica
     /// stops.
     fn apply(&self, ctx: &ApplyContext, command: &[u8]) -> Result<Effects, MachineError>;
+
+    /// Converts the state when the cluster's feature level rises to `ctx.level`, and returns the
+    /// writes. Like [`Self::apply`], it must be deterministic.
+    fn migrate(&self, _ctx: &ApplyContext) -> Vec<RowWrite> {
+        Vec::new()
+    }
 
     /// Returns the kind of a command for messages to operators, without any of its data. Another
     /// thread calls this while [`Self::apply`] hangs, so it must not use the state.

@@ -23,7 +23,7 @@ use crate::log::storage::{OpenError, snapshot_dir};
 use crate::membership::reseal::AUTHORITY_KEY;
 use crate::trust::identity::{DataDir, Identity};
 use crate::trust::tls::{Authority, PeerName, ReplicaKey, SignError};
-use crate::{ReplicaConfig, Row, StateMachine, UnsealError};
+use crate::{ApplyContext, ReplicaConfig, Row, StateMachine, UnsealError};
 
 /// Ids of a new cluster and its first replica.
 pub(super) struct NewCluster {
@@ -70,9 +70,16 @@ pub(super) fn create(
     writes.push(records.add_origin(origin, fork, super::member_addrs(&position)));
     // A backup may have a lower feature level than this version supports.
     let level = config.levels.min.max(config.restored_level_min);
-    writes.extend(records.record_level(position.now_ms, level));
+    let raise = records.record_level(position.now_ms, level);
+    let is_raised = raise.is_some();
+    writes.extend(raise);
     batch.write_rows(Table::Cluster, writes);
     load::load(&**engine, machine)?;
+    if is_raised {
+        let (index, now_ms) = (position.index(), position.now_ms);
+        batch.write_rows(Table::State, machine.migrate(&ApplyContext { index, now_ms, level }));
+        machine.publish(index);
+    }
     let lost_ms = config.clock.now_ms().saturating_sub(position.now_ms);
     let lost = Duration::from_millis(lost_ms.unsigned_abs());
     batch.write_rows(Table::State, machine.prepare_new_cluster(lost));

@@ -320,7 +320,7 @@ fn open_machine(
     machine: Arc<dyn StateMachine>,
 ) -> Result<MachineStore, NewClusterError> {
     let snapshots = storage::snapshot_dir(making.path());
-    let levels = config.levels;
+    let levels = config.levels.offline();
     let snapshots = SnapshotStore::open(Arc::clone(engine), snapshots, levels, Arc::default())?;
     Ok(MachineStore::load(
         Arc::clone(engine),

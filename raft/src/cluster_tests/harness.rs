@@ -84,8 +84,18 @@ impl StateMachine for Sums {
         })
     }
 
+    fn migrate(&self, _ctx: &ApplyContext) -> Vec<RowWrite> {
+        let mut sums = self.sums.lock();
+        let Some(sum) = sums.get_mut(DOUBLED) else { return Vec::new() };
+        *sum *= 2;
+        vec![RowWrite::Put(Row { key: DOUBLED.into(), value: sum.to_string().into() })]
+    }
+
     fn publish(&self, _applied: u64) {}
 }
+
+/// Key whose sum a migration doubles.
+pub(super) const DOUBLED: &str = "doubled";
 
 /// Key whose command sets the replicated time to its addend.
 pub(super) const SET_TIME: &str = "time";

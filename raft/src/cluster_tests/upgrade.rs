@@ -10,7 +10,7 @@ use hydrascale_peer_proto::raft::v1::{Admin, LevelRow, RaiseLevel, admin};
 use prost::Message;
 use tokio::time::timeout;
 
-use super::harness::{TIMEOUT, TestCluster, add, refused};
+use super::harness::{DOUBLED, TIMEOUT, TestCluster, add, refused};
 use crate::log::engine::rocks::RocksEngine;
 use crate::log::engine::{Engine, Table, WriteBatch};
 use crate::log::meta;
@@ -313,6 +313,27 @@ async fn a_directory_that_this_version_cannot_read_is_refused_untouched_with_the
             assert!(error.to_string().contains(part), "{error}");
         }
         assert!(files(&dir) == before, "{cause}: the directory was changed");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_replica_stores_one_migration_and_later_drops_the_log_before_it() {
+    let mut cluster = old_cluster(|config| config.auto_upgrade = false).await;
+    cluster.replicas[0].add(DOUBLED, 3).await;
+    for at in 0..3 {
+        restart(&mut cluster, at, NEW).await;
+    }
+    for _ in 0..2 {
+        assert_eq!(finalize(&cluster, 0).await, Ok(NEW.max));
+    }
+    let last = cluster.replicas[0].add(DOUBLED, 1).await.index;
+    for at in 0..3 {
+        cluster.replicas[at].replica().wait_applied(last, TIMEOUT).await.unwrap();
+        assert_eq!(cluster.replicas[at].replica().status().purged_index, 0);
+        // The next version cannot apply the entries from before the raise.
+        restart(&mut cluster, at, Levels { min: NEW.max, ..NEW }).await;
+        assert!(cluster.replicas[at].replica().status().purged_index >= last);
+        assert_eq!(cluster.replicas[at].sums.get(DOUBLED), 7);
     }
 }
 

@@ -281,8 +281,15 @@ impl MachineStore {
             Some(proposal::Body::Admin(admin @ Admin { op: Some(_) })) => {
                 let is_stopped = |token: &str| self.machine.stops_join_token(token);
                 let records = &mut self.loaded.records;
+                let before = records.level();
                 let (rows, outcome) = records.apply_unless(index, now_ms, &admin, is_stopped);
+                let level = records.level();
                 self.write_records(chunk, rows);
+                if level > before {
+                    let writes = self.machine.migrate(&ApplyContext { index, now_ms, level });
+                    self.loaded.rows.write(Table::State, &writes);
+                    chunk.batch.write_rows(Table::State, writes);
+                }
                 Ok(outcome.encode_to_vec().into())
             }
             Some(proposal::Body::Admin(Admin { op: None })) | None => {
@@ -429,6 +436,17 @@ pub(crate) enum ApplyError {
         /// Unsupported level and the remedy.
         source: LevelError,
     },
+}
+
+/// Returns the feature level with which a cluster starts, if this entry creates the cluster.
+pub(crate) fn initial_level(entry: &Entry) -> Option<u32> {
+    if let EntryPayload::Normal(Command(proposal)) = &entry.payload
+        && let Some(proposal::Body::Admin(Admin { op: Some(admin::Op::Init(init)) })) =
+            &proposal.body
+    {
+        return Some(init.level);
+    }
+    None
 }
 
 /// Checks the feature level of a proposal. A command of a higher level may decode to something else

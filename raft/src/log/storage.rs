@@ -135,6 +135,7 @@ impl Storage {
         check::level(&*engine, config.levels)?;
         snapshots.recover()?;
         check::log(&*engine, snapshots.current().as_ref())?;
+        check::drop_unsupported_history(&*engine, &snapshots, config.levels)?;
         let published = Published::new(config.clock.clone(), Starts::begin(&engine, written)?);
         let fatal = IoErrorHandler::new(Arc::clone(&config.on_fatal));
         let store = MachineStore::load(
@@ -275,13 +276,14 @@ pub(crate) fn create(dir: &Path) -> Result<Arc<dyn Engine>, OpenError> {
 /// interrupted snapshot install and deletes the leftovers of a crash; it changes nothing else.
 ///
 /// # Errors
-/// The database is missing, open in another process, inconsistent, or its feature level is not in
-/// `levels`.
+/// The database is missing, open in another process, inconsistent, or a program with `levels` cannot
+/// read its feature level.
 pub(crate) fn open_stopped(
     dir: &Path,
     cluster_id: &str,
     levels: Levels,
 ) -> Result<Arc<dyn Engine>, OpenError> {
+    let levels = levels.offline();
     let database = dir.join(DATABASE_DIR);
     fs::metadata(&database)
         .map_err(|source| OpenError::DataDir { dir: database.clone(), source })?;

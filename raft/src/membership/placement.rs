@@ -7,11 +7,11 @@ use std::time::Duration;
 use hydrascale_runtime::timers::last_tick;
 use tokio::time::{Instant, sleep};
 
+use crate::MemberStatus;
 use crate::health::{Comparison, Placement};
 use crate::replication::core::Core;
 use crate::replication::core::clock::CLOCK_OFF_MS;
 use crate::timing::now;
-use crate::{LEVEL_0_2, MemberStatus};
 
 /// Preferences of the application for the place of the leader.
 #[derive(Debug, Default)]
@@ -31,8 +31,7 @@ pub(crate) async fn place_leader(core: Arc<Core>) {
         ticks.tick().await;
         let Some(leader) = core.leader() else { continue };
         placement.note_leader(leader, now());
-        // Version 0.1.0 reports no distances, and would move leadership out of a distant zone.
-        if leader != core.id() || core.records.load().level() < LEVEL_0_2 {
+        if leader != core.id() {
             continue;
         }
         let comparison = core.comparison(last_tick(Instant::now(), interval).elapsed());

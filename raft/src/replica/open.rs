@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use hydrascale_machine::CONVERTIBLE_LEVEL_MIN;
 use hydrascale_runtime::chain;
 
 use crate::counters::Counters;
@@ -56,7 +57,7 @@ fn no_identity(dir: &DataDir) -> StartError {
         return StartError::NoIdentity { path };
     }
     let reason = "it has a store, but identity.json is missing. Keep the directory. If `cluster recover` \
-                  was interrupted, run it again; otherwise put that file back from a copy, replace \
+                  or `cluster convert` was interrupted, run it again; otherwise put that file back from a copy, replace \
                   this replica (`cluster replace` on another one), or restore a backup";
     StartError::ForeignDir { path, reason: reason.to_owned() }
 }
@@ -160,6 +161,11 @@ pub(super) async fn open_storage(
         }
         Opening::Failed(error @ OpenError::Format { .. }) => {
             StartError::OtherVersion { path: config.data_dir.clone(), reason: error.to_string() }
+        }
+        Opening::Failed(OpenError::Level(LevelError::TooNew { active, .. }))
+            if active >= CONVERTIBLE_LEVEL_MIN =>
+        {
+            StartError::Unconverted { path: config.data_dir.clone(), level: active }
         }
         Opening::Failed(OpenError::Level(LevelError::TooNew { active, supported })) => {
             StartError::OtherVersion {

@@ -14,8 +14,10 @@ use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, Streaming};
 use tracing::Instrument;
 
+use crate::Levels;
 use crate::ReplicaId;
 use crate::log::codec::{CodecError, vote_to_proto};
+use crate::log::machine_store::initial_level;
 use crate::log::type_config::TypeConfig;
 use crate::membership::members::ManageResult;
 use crate::replication::core::{Appended, Core, IN_FLIGHT_MAX, ReadIndexResult, VERSION};
@@ -65,8 +67,7 @@ impl PeerService {
         &self,
         request: Request<pb::VoteRequest>,
     ) -> Result<VoteRequest<TypeConfig>, Status> {
-        let own_vote = self.core.metrics().vote;
-        let vote = self.open(request, |request| vote_request_from_proto(request, own_vote))?;
+        let vote = self.open(request, vote_request_from_proto)?;
         match self.core.pool.incarnations().is_doubted() {
             true => Err(Status::unavailable("the data directory of this replica may be outdated")),
             false => Ok(vote),
@@ -388,10 +389,11 @@ fn decoded(
             let Some(request) = request else {
                 return Ok(None);
             };
-            append_from_proto(request).map(Some).map_err(|error| {
+            let request = append_from_proto(request).map_err(|error| {
                 core.counters.requests_malformed.add_one();
                 Status::invalid_argument(error.to_string())
-            })
+            })?;
+            check_initial_level(&request, core.config.levels).map(|()| Some(request))
         });
         match request {
             Ok(request) => request.map(|request| (request, (requests, broken, core))),
@@ -401,6 +403,27 @@ fn decoded(
             }
         }
     })
+}
+
+/// Refuses the start of a log that this replica could store but never apply. The replica then waits
+/// for a leader that has replaced that log by a snapshot, as every replica of this version does.
+fn check_initial_level(
+    request: &AppendEntriesRequest<TypeConfig>,
+    levels: Levels,
+) -> Result<(), Status> {
+    match request.entries.iter().find_map(initial_level) {
+        Some(level) if level < levels.min => {
+            static LOGGED: std::sync::Once = std::sync::Once::new();
+            LOGGED.call_once(|| {
+                tracing::warn!(level, "log is too old; waiting for an upgraded leader")
+            });
+            Err(Status::unavailable(format!(
+                "the log begins at feature level {level}, and this replica supports {levels}; \
+                 upgrade the leader"
+            )))
+        }
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// Records contact with the leader: a leader whose vote is accepted is alive, even if the logs do

@@ -19,9 +19,6 @@ pub type PreflightQueue = mpsc::Sender<oneshot::Sender<PreflightReply>>;
 /// Reason why a check has no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PreflightError {
-    /// The replica runs version 0.1.0.
-    #[error("its version has no preflight check")]
-    Unsupported,
     /// The network, a file system or a command hangs.
     #[error("no result within {TIMEOUT:?}")]
     TimedOut,
@@ -59,9 +56,6 @@ impl Core {
         let mut client = self.pool.client(target, ConnectionClass::Control);
         let reply = match client.preflight(request).await {
             Ok(response) => self.pool.answer(target, response),
-            Err(status) if status.code() == Code::Unimplemented => {
-                return Err(PreflightError::Unsupported);
-            }
             Err(status) => Err(self.pool.classify_error(target, &status)),
         };
         reply.map_err(|error| PreflightError::Failed(error.to_string()))

@@ -55,16 +55,6 @@ impl ClusterReport {
         }
     }
 
-    /// Fills in the findings of a report from version 0.1.0, which sends only `warnings`.
-    #[must_use]
-    pub fn with_legacy_warnings(mut self) -> Self {
-        if self.findings.is_empty() {
-            let unclassified = |line| Finding::new(FindingCode::Unclassified, "cluster", line);
-            self.findings = self.warnings.iter().map(unclassified).collect();
-        }
-        self
-    }
-
     /// Replaces the replica IDs in all messages with names.
     #[must_use]
     pub fn with_names(mut self) -> Self {
@@ -124,8 +114,6 @@ impl MemberReport {
 pub struct AnnouncedStatus {
     /// Program version.
     pub version: String,
-    /// Digest of the configuration that must be equal on all replicas.
-    pub config_digest: String,
     /// DERP region of its relay, when it has one.
     pub region_id: Option<RegionId>,
     /// Number of nodes whose newest map stream runs on it.

@@ -30,7 +30,6 @@ async fn a_record_has_the_values_before_and_after() {
 #[tokio::test]
 async fn a_policy_is_found_by_the_users_and_groups_whose_membership_it_changed() {
     let tailnet = with_users(3).await;
-    tailnet.cluster.finalize_upgrade().await.unwrap();
     for members in [["user0@", "user1@"], ["user0@", "user2@"]] {
         let policy = json!({"groups": {"group:ops": members, "group:dev": ["user0@"]}, "acls": []});
         tailnet.ok("PUT", "/policy", json!({"policy": policy.to_string()})).await;

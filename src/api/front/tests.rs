@@ -403,7 +403,6 @@ async fn a_repeated_creation_gives_no_second_client() {
 #[tokio::test]
 async fn a_derived_name_avoids_the_name_of_a_deleted_tailnet() {
     let world = World::new().await;
-    world.tailnets["default"].finalize_upgrade().await.unwrap();
     world.ok("", "DELETE /api/v1/tailnet/acme?now=true", json!({})).await;
     let body = json!({ "displayName": "Acme" });
     let new = world.ok("", "POST /api/v2/organizations/-/tailnets", body).await;
@@ -413,7 +412,6 @@ async fn a_derived_name_avoids_the_name_of_a_deleted_tailnet() {
 #[tokio::test]
 async fn a_finding_appears_only_in_its_own_tailnet() {
     let world = World::new().await;
-    world.tailnets["default"].finalize_upgrade().await.unwrap();
     for (name, cluster) in &world.tailnets {
         cluster.raise_alarm("webhook 1", &Alarm::new(FindingCode::WebhookFailing, name)).await;
     }

@@ -74,7 +74,6 @@ async fn a_malformed_call_is_refused_and_not_read_without_a_key() {
 #[tokio::test]
 async fn a_write_takes_one_round() {
     let leader = TestTailnet::new().await;
-    leader.cluster.finalize_upgrade().await.unwrap();
     let key = leader.api_key(1, None).await;
     let replica = leader.lagging().await;
     let method = descriptor().methods().find(|method| method.name() == "DeleteApiKey").unwrap();

@@ -24,7 +24,6 @@ async fn an_auto_approver_shows_the_laptop_that_would_take_over_the_subnet() {
 #[tokio::test]
 async fn only_a_rollback_withdraws_an_automatic_approval() {
     let tailnet = office().await;
-    tailnet.cluster.finalize_upgrade().await.unwrap();
     let mut tasks = JoinSet::new();
     let mut changes = tailnet.cluster.subscribe();
     spawn_route_approval(tailnet.cluster.clone(), &mut tasks);
@@ -76,7 +75,6 @@ async fn deleting_the_only_router_and_tagging_a_laptop_are_risky() {
 #[tokio::test]
 async fn work_that_was_due_anyway_is_not_an_effect() {
     let tailnet = office().await;
-    tailnet.cluster.finalize_upgrade().await.unwrap();
     tailnet.propose(op::set_policy(&with_auto_approver().to_string())).await;
     let preview = dry_run(&tailnet, "POST /user", json!({"name": "zoe"})).await;
     assert_eq!(preview.effects.hosts.total, 0);
@@ -87,7 +85,6 @@ async fn work_that_was_due_anyway_is_not_an_effect() {
 #[tokio::test]
 async fn a_write_is_refused_if_its_effects_have_changed_even_at_a_replica_that_lags() {
     let tailnet = office().await;
-    tailnet.cluster.finalize_upgrade().await.unwrap();
     let seen = dry_run(&tailnet, "DELETE /node/1", json!({})).await.fingerprint;
     let replica = tailnet.lagging().await;
     tailnet.propose(op::set_routes(1, &["192.168.1.0/24"])).await;
@@ -235,7 +232,6 @@ async fn a_narrow_key_is_warned_about_its_own_change() {
 #[tokio::test]
 async fn the_summary_has_names_and_no_fields_of_a_deleted_node() {
     let tailnet = office().await;
-    tailnet.cluster.finalize_upgrade().await.unwrap();
     let tagged = dry_run(&tailnet, "POST /node/1/tags", json!({"tags": ["tag:db"]})).await;
     assert_eq!(tagged.summary, ["node laptop, tags: tag:db", "node laptop, user: ann -> none"]);
     assert!(dry_run(&tailnet, "DELETE /node/1", json!({})).await.summary.is_empty());
@@ -250,7 +246,6 @@ async fn a_stolen_parameter_is_refused_instead_of_ignored() {
 #[tokio::test]
 async fn a_member_sees_the_request_that_a_dry_run_would_create() {
     let tailnet = office().await;
-    tailnet.cluster.finalize_upgrade().await.unwrap();
     let group = json!({"requesters": ["ann"], "approvers": ["bob"], "maxDurationMs": 60000});
     tailnet.ok("PUT", "/access/group/group:oncall", group).await;
     let ann = session(&tailnet, 1).await;

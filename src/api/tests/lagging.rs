@@ -14,7 +14,7 @@ use crate::testing::TestTailnet;
 
 #[tokio::test]
 async fn a_join_does_not_make_an_additional_tailnet_replicate_its_policy_twice() {
-    let leader = upgraded().await;
+    let leader = TestTailnet::new().await;
     let acme = leader.cluster.create_tailnet("acme").await;
     let user = acme.ok(op::create_user("ann")).await.id;
     acme.ok(auth_key("ann", user)).await;
@@ -27,22 +27,21 @@ async fn a_join_does_not_make_an_additional_tailnet_replicate_its_policy_twice()
 }
 
 #[tokio::test]
-async fn a_key_works_and_stops_working_at_once_before_and_after_the_upgrade() {
-    for (leader, rounds) in [(TestTailnet::new().await, 2), (upgraded().await, 1)] {
-        let replica = leader.lagging().await;
-        let key = leader.api_key(1, None).await;
-        assert_eq!(create_user(&replica, &key, 1).await, 200);
-        leader.control.take_rounds();
-        assert_eq!(create_user(&replica, &key, 2).await, 200);
-        assert_eq!(leader.control.take_rounds(), rounds);
-        leader.propose(ExpireApiKey { key_id: 1 }).await;
-        assert_eq!(create_user(&replica, &key, 3).await, 401);
-    }
+async fn a_key_works_and_stops_working_at_once() {
+    let leader = TestTailnet::new().await;
+    let replica = leader.lagging().await;
+    let key = leader.api_key(1, None).await;
+    assert_eq!(create_user(&replica, &key, 1).await, 200);
+    leader.control.take_rounds();
+    assert_eq!(create_user(&replica, &key, 2).await, 200);
+    assert_eq!(leader.control.take_rounds(), 1);
+    leader.propose(ExpireApiKey { key_id: 1 }).await;
+    assert_eq!(create_user(&replica, &key, 3).await, 401);
 }
 
 #[tokio::test(start_paused = true)]
 async fn concurrent_writers_share_one_round() {
-    let leader = upgraded().await;
+    let leader = TestTailnet::new().await;
     let key = leader.api_key(1, None).await;
     let replica = leader.lagging().await;
     // Only for a short list does `join_all` start every future before it yields.
@@ -54,7 +53,7 @@ async fn concurrent_writers_share_one_round() {
 
 #[tokio::test]
 async fn a_token_takes_one_round_and_needs_the_current_secret() {
-    let leader = upgraded().await;
+    let leader = TestTailnet::new().await;
     let replica = leader.lagging().await;
     let body = json!({"keyType": "client", "scopes": ["dns"]});
     let client = leader.ok("POST", "/api/v2/tailnet/-/keys", body).await;
@@ -73,7 +72,7 @@ async fn a_token_takes_one_round_and_needs_the_current_secret() {
 
 #[tokio::test]
 async fn a_token_request_that_is_attempted_twice_counts_once_towards_the_rate_limit() {
-    let leader = upgraded().await;
+    let leader = TestTailnet::new().await;
     let body = json!({"keyType": "client", "scopes": ["dns"]});
     let client = leader.ok("POST", "/api/v2/tailnet/-/keys", body).await;
     let path = format!("/api/v2/tailnet/-/keys/{}", client["id"].as_str().unwrap());
@@ -86,12 +85,6 @@ async fn a_token_request_that_is_attempted_twice_counts_once_towards_the_rate_li
         assert_eq!(send_token_request(router.clone(), &client).await, 200, "request {number}");
         assert_eq!(leader.control.take_rounds(), 2);
     }
-}
-
-async fn upgraded() -> TestTailnet {
-    let tailnet = TestTailnet::new().await;
-    tailnet.cluster.finalize_upgrade().await.unwrap();
-    tailnet
 }
 
 async fn create_user(replica: &TestTailnet, key: &str, number: u32) -> u16 {

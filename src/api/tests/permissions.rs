@@ -205,7 +205,6 @@ async fn a_limited_key_does_not_learn_which_node_has_a_name() {
 
 pub(crate) async fn start() -> TestTailnet {
     let tailnet = TestTailnet::new().await;
-    tailnet.cluster.finalize_upgrade().await.unwrap();
     tailnet
 }
 

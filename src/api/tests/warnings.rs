@@ -121,7 +121,6 @@ async fn ordinary_administration_leaves_no_finding() {
         ("PUT", "/policy", json!({"policy": policy})),
         ("POST", "/api/v2/tailnet/-/dns/nameservers", json!({"dns": ["192.0.2.53"]})),
         ("PATCH", "/api/v2/tailnet/-/settings", json!({"devicesKeyDurationDays": 30})),
-        ("POST", "/cluster/upgrade/finalize", json!({})),
         ("PATCH", "/api/v2/tailnet/-/settings", json!({"devicesApprovalOn": true})),
         ("PUT", "/dns/profile/group:eng", json!({"searchPaths": ["eng.example"]})),
         ("POST", "/dns/record", alias),

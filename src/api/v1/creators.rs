@@ -5,7 +5,6 @@ use hydrascale_api_types::creators::{
     OffboardRequest, OffboardResponse, RevokeRequest, RevokeResponse, SecretResponse,
 };
 use hydrascale_api_types::{Empty, NoBody, Warnings};
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{ConfirmSecret, OffboardUser, RevokeStolen, RotateClientSecret};
 use hydrascale_state::secret::{SecretKind, SecretText};
 use hydrascale_state::{Entity, Leftover, Part, State, User};
@@ -114,26 +113,21 @@ async fn rotate(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<SecretRespons
     Ok(SecretResponse { key })
 }
 
-/// Returns what an off-boarding covers at the cluster's feature level.
-fn left_by(call: &Call, state: &State, user: &User) -> Vec<Leftover> {
-    if call.status().feature_level >= Some(LEVEL_0_2) {
-        return state.leftovers_of_person(user.id, &state.accounts_of(user));
-    }
-    state.leftovers_with_deleted(user.id)
-}
-
 async fn leftovers(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<LeftoversResponse> {
     let state = call.state();
     let user = find_user(&state, &id)?;
     let now = call.now();
-    let leftovers = left_by(&call, &state, user).into_iter().map(|leftover| LeftoverJson {
-        entity: EntityJson {
-            kind: state.kind_of_leftover(&leftover.entity).to_owned(),
-            ..render(&state, &leftover.entity, now)
-        },
-        personal: leftover.is_personal,
-        through: leftover.through.map(|client| client.to_string()),
-    });
+    let leftovers =
+        state.leftovers_of_person(user.id, &state.accounts_of(user)).into_iter().map(|leftover| {
+            LeftoverJson {
+                entity: EntityJson {
+                    kind: state.kind_of_leftover(&leftover.entity).to_owned(),
+                    ..render(&state, &leftover.entity, now)
+                },
+                personal: leftover.is_personal,
+                through: leftover.through.map(|client| client.to_string()),
+            }
+        });
     Ok(LeftoversResponse {
         leftovers: leftovers.filter(|leftover| leftover.entity.active).collect(),
         mentions: permissions(&call, &state).await?.mentions(user),
@@ -162,7 +156,10 @@ async fn offboard(
     call.extend_target(&format!("end [{end}], hand over [{hand_over}]"));
     let mentions = permissions(&call, &before).await?.mentions(user);
     call.propose(op).await?;
-    let all = left_by(&call, &before, user).into_iter().map(|leftover| leftover.entity);
+    let all = before
+        .leftovers_of_person(user.id, &before.accounts_of(user))
+        .into_iter()
+        .map(|leftover| leftover.entity);
     let all = Vec::from_iter(all.filter(|entity| before.is_revocable(entity, now)));
     let (kept, ended) = outcome(&call, &before, &all);
     let after = call.newest_state();

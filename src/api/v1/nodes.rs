@@ -9,7 +9,6 @@ use hydrascale_api_types::nodes::{
     RoutesRequest, TagsRequest,
 };
 use hydrascale_api_types::{Empty, NoBody, NodeJson, NodeView};
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_netmap::dns::alias_value;
 use hydrascale_policy::{Permissions, PolicyErrors};
 use hydrascale_proto::state::v1::command::Op;
@@ -127,17 +126,8 @@ async fn delete(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Empty> {
 
 async fn delete_stolen(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Empty> {
     let node_id = parse_id(&id, "path.nodeId")?;
-    call.propose(permanent_deletion(&call, node_id)).await?;
+    call.propose(DeleteStolenNode { node_id }).await?;
     Ok(Empty {})
-}
-
-/// Returns a deletion that cannot be undone. During an upgrade, that is the ordinary one.
-pub(super) fn permanent_deletion(call: &Call, node_id: u64) -> Op {
-    if call.status().feature_level >= Some(LEVEL_0_2) {
-        Op::DeleteStolenNode(DeleteStolenNode { node_id })
-    } else {
-        Op::DeleteNode(DeleteNode { node_id })
-    }
 }
 
 /// Sets the expiry of a node key; without parameters, the key expires now. Clients of headscale up

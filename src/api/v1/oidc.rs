@@ -10,7 +10,6 @@ use hydrascale_api_types::oidc::{
 };
 use hydrascale_api_types::{NoBody, UserJson};
 use hydrascale_identity::oidc::TestId;
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::DecideGrace;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::User;
@@ -74,12 +73,6 @@ async fn start_test(call: Call, _: Path<0>, _: NoBody) -> ApiResult<TestLink> {
             "this tailnet has no identity provider: ask an operator to run `tailnets sso set`"
         }));
     }
-    let is_upgrading = call.status().feature_level.is_some_and(|level| level < LEVEL_0_2);
-    if is_upgrading && !call.caller().rights().covers(Rights::UNLIMITED) {
-        let detail = "the upgrade to 0.2.0 is not finalized: ask an operator to finish it, or to \
-                      run `oidc test` on a replica";
-        return Err(ApiError::new(ErrorKind::Forbidden, detail));
-    }
     let id = TestId::random();
     call.propose(id.start()).await?;
     Ok(TestLink { id: id.to_string(), url: format!("{}{}", call.server_url(), id.link()) })
@@ -120,14 +113,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_owner_can_test_a_login_once_the_upgrade_is_finalized() {
+    async fn an_owner_can_test_a_login_but_start_no_sign_in() {
         let tailnet = with_provider().await;
         let owner = person(&tailnet, "owner").await;
-        let (code, body) = call(&tailnet, &owner, "POST /oidc/test", json!({})).await;
-        assert!(code == 403 && body.to_string().contains("not finalized"), "{body}");
-        let logged = op::with_key(1, super::TestId::random().start());
-        tailnet.cluster.propose(logged).await.unwrap_err();
-        tailnet.cluster.finalize_upgrade().await.unwrap();
         assert_eq!(status(&tailnet, &owner, "POST /oidc/test").await, 200);
 
         let of_account = StartSignIn {

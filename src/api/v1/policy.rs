@@ -21,7 +21,6 @@ use hydrascale_api_types::policy::{
 use hydrascale_cluster::{ProposeError, attach_references, retired_tag_warnings};
 use hydrascale_config::PolicyMode;
 use hydrascale_findings::Finding;
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_policy::{CheckedPolicy, unmatched_rules};
 use hydrascale_proto::state::v1::{RefusalCode, SetPolicy};
 use hydrascale_state::{POLICY_BYTES_MAX, Part, PolicyVersion, State};
@@ -166,9 +165,8 @@ pub(crate) async fn validate(
         return Err(ApiError::new(ErrorKind::TooLarge, detail).at("body.policy"));
     }
     let input = call.streams().newest_netmap_input();
-    let level = call.status().feature_level;
     let check = move || {
-        let next = state.for_next_policy(level, restores);
+        let next = state.for_next_policy(restores);
         input.engine.check_policy(&input.state, &text, &next).map(|checked| (text, checked))
     };
     let checked = run_blocking(check).await?;
@@ -197,7 +195,7 @@ async fn roll_back(call: Call, _: Path<0>, body: RawBody<RollbackRequest>) -> Ap
     let text = old.text.clone();
     let comment = format!("Return to version {}", old.version);
     let author = author(body.author.as_deref(), call.caller());
-    let restores = (call.status().feature_level >= Some(LEVEL_0_2)).then_some(old.version);
+    let restores = Some(old.version);
     let draft = SetPolicy { text, author, comment, restores, ..SetPolicy::default() };
     let (policy, warnings) = set_policy(&call, state, call.headers().get(IF_MATCH), draft).await?;
     Ok(with_etag(&policy, warnings))

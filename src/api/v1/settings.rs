@@ -58,7 +58,7 @@ fn parse_change(key: &str, value: &Value) -> Result<SettingChange, SettingError>
 }
 
 fn show(call: &Call, state: &State) -> SettingList {
-    let values = call.streams().config().features.settings(state);
+    let values = call.streams().config().settings(state);
     let defaults = Settings::default();
     let describe = |setting: Setting| {
         let value = values.get(setting);

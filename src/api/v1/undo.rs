@@ -9,7 +9,6 @@ mod selection;
 mod tests;
 
 use hydrascale_api_types::undo::{self as endpoints, KeptChange, UndoRequest, UndoResponse};
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::Undo;
 use hydrascale_state::State;
 
@@ -33,17 +32,6 @@ pub(crate) fn routes() -> Routes {
         .serve(endpoints::UNDELETE_USERS, deleted::restore_users)
 }
 
-/// Refuses a request while the cluster keeps no journal, because it may have replicas of 0.1.0.
-fn require_journal(call: &Call) -> ApiResult<()> {
-    match call.status().feature_level {
-        Some(level) if level < LEVEL_0_2 => Err(ApiError::bad_request(format!(
-            "this needs feature level {LEVEL_0_2} and the cluster has {level}: until the upgrade is \
-             complete, nothing can be undone and an ordinary deletion is permanent; see `cluster upgrade status`"
-        ))),
-        Some(_) | None => Ok(()),
-    }
-}
-
 async fn undo(call: Call, _: Path<0>, body: UndoRequest) -> ApiResult<UndoResponse> {
     let UndoRequest { record, actor, since, skip_conflicts } = body;
     let caller = call.caller().name.clone();
@@ -63,7 +51,6 @@ async fn revert(
     select: impl FnOnce(&State) -> ApiResult<Selection> + Send + 'static,
     skip_conflicts: bool,
 ) -> ApiResult<UndoResponse> {
-    require_journal(&call)?;
     let state = call.state();
     let caller = call.caller_for_plans(&state).await;
     let planner = call.clone();

@@ -212,7 +212,6 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn nodes_that_await_deletion_do_not_block_the_deletion_of_their_user() {
         let tailnet = TestTailnet::new().await;
-        tailnet.cluster.finalize_upgrade().await.unwrap();
         tailnet.user("alice").await;
         tailnet.propose(auth_key("alice", 1)).await;
         for command in (1..=15).flat_map(|id| large_router(id, "alice", 1024)) {

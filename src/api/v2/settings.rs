@@ -33,7 +33,7 @@ fn show(call: &Call, state: &State) -> SettingsJson {
     let key_life = state.node_expiry().unwrap_or_default();
     SettingsJson {
         devices_approval_on: state.requires_device_approval(),
-        devices_auto_updates_on: config.features.settings(state).auto_update,
+        devices_auto_updates_on: config.settings(state).auto_update,
         devices_key_duration_days: key_life.as_secs().div_ceil(DAY_SECONDS),
         acls_externally_managed_on: call.policy_mode() != PolicyMode::Database,
         acls_external_link: String::new(),

@@ -228,7 +228,6 @@ mod tests {
     #[tokio::test]
     async fn a_caller_gets_no_data_and_no_url_beyond_its_scopes() {
         let tailnet = TestTailnet::new().await;
-        tailnet.cluster.finalize_upgrade().await.unwrap();
         let created = tailnet.ok("POST", ALL, request("policyUpdate")).await;
         assert_eq!(created["endpointUrl"], URL);
         let rows = format!("{:?}", tailnet.cluster.state().rows().collect::<Vec<_>>());

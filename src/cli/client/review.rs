@@ -136,10 +136,6 @@ impl ApiClient {
     async fn forecast(&self, request: &ApiRequest<'_>) -> Result<Forecast, ClientError> {
         let response = match self.deliver_dry_run(request).await {
             Err(ClientError::Unavailable(reason)) => return Ok(Forecast::Unknown(reason)),
-            Err(ClientError::NoDryRun(address)) => {
-                let reason = format!("a preview needs version 0.2.0, and {address} is older");
-                return Ok(Forecast::Unknown(reason));
-            }
             result => result?,
         };
         if response.status.is_client_error() && response.status != StatusCode::TOO_MANY_REQUESTS {
@@ -159,12 +155,6 @@ impl ApiClient {
         match Box::pin(self.deliver(&dry_run)).await {
             Err(ClientError::Unknown { address, reason }) => {
                 Err(ClientError::Unavailable(format!("{address}: {reason}")))
-            }
-            Ok(response)
-                if response.status == StatusCode::NOT_FOUND
-                    && response.problem().contains("no such API route") =>
-            {
-                Err(ClientError::NoDryRun(response.address.to_string()))
             }
             result => result,
         }

@@ -143,13 +143,8 @@ fn verify_file(path: &Path, verifier: &mut Verifier) -> anyhow::Result<()> {
 }
 
 async fn list(args: ListArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let has_object = args.object.as_ref().is_some_and(|object| !object.is_empty());
     let is_reversed = args.since.zip(args.until).is_some_and(|(since, until)| since > until);
-    let RecordsResponse { records, next, object } = context.api()?.call(build_call(args)).await?;
-    anyhow::ensure!(
-        !has_object || object.is_some(),
-        "--object needs a replica of version 0.2.0 or later: upgrade this one, or use --target"
-    );
+    let RecordsResponse { records, next, .. } = context.api()?.call(build_call(args)).await?;
     let names = match context.out.is_text() {
         true => Box::pin(fetch_names(context.api()?, &records)).await.unwrap_or_default(),
         false => BTreeMap::new(),

@@ -25,7 +25,6 @@ struct Approval {
     required: bool,
 }
 
-/// Uses the settings of API v2, which a server of version 0.1.0 also has.
 pub(crate) async fn run(
     command: ApprovalCommand,
     context: &mut Context<'_, '_>,

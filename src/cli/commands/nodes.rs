@@ -347,7 +347,7 @@ async fn delete_each(
 ) -> anyhow::Result<()> {
     // The node of a stolen device may already be deleted.
     let nodes = if stolen { nodes.texts() } else { nodes.checked(context.api()?).await? };
-    if stolen && nodes.len() > 1 && !deleted::is_unsupported(context.api()?).await {
+    if stolen && nodes.len() > 1 {
         for node in &nodes {
             select::find_id_with_deleted(context.api()?, node).await?;
         }
@@ -362,7 +362,6 @@ async fn delete_each(
 async fn delete(node: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let node = select::find(context.api()?, node).await?;
     let (id, name) = (node.id, node.given_name);
-    deleted::warn_if_unsupported(context).await?;
     let question = context.wording(
         format!("Delete node {name}?"),
         &format!("Do you want to remove the node {name}?"),
@@ -377,9 +376,6 @@ async fn delete(node: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()>
 }
 
 async fn delete_stolen(name: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    if deleted::is_unsupported(context.api()?).await {
-        return delete(name, context).await;
-    }
     let id = select::find_id_with_deleted(context.api()?, name).await?;
     let question =
         format!("Delete the node {name} and all other nodes of its device? This cannot be undone.");

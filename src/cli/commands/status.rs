@@ -94,11 +94,7 @@ pub(super) async fn read<R: DeserializeOwned>(
     if !is_allowed {
         return Ok(None);
     }
-    match api.call(call.stale()).await {
-        // An older server lacks some of the routes.
-        Err(ClientError::Refused(reason)) if reason.contains("no such API route") => Ok(None),
-        result => result.map(Some),
-    }
+    api.call(call.stale()).await.map(Some)
 }
 
 impl Status {
@@ -130,7 +126,7 @@ impl Status {
                     .filter(|request| request.state == RequestState::Waiting)
                     .count()
             }),
-            cluster: cluster.map(|report| ClusterHealth::of(report.with_legacy_warnings())),
+            cluster: cluster.map(|report| ClusterHealth::of(report)),
             warnings: profiles.flat_map(|profile| profile.warnings).collect(),
         })
     }

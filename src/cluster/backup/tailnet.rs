@@ -78,7 +78,6 @@ mod tests {
     #[tokio::test]
     async fn readers_start_again_when_a_deleted_node_returns() {
         let (first, _control) = Tailnet::builder().user("ann").nodes(2).start().await;
-        first.finalize_upgrade().await.unwrap();
         let backup = first.state();
         first.ok(op::delete_node(1)).await;
         let mut changes = first.subscribe();
@@ -91,7 +90,6 @@ mod tests {
     #[tokio::test]
     async fn a_removed_tailnet_returns_under_its_name() {
         let (first, _control) = Tailnet::builder().start().await;
-        first.finalize_upgrade().await.unwrap();
         let acme = first.create_tailnet("acme").await;
         acme.ok(op::create_user("bob")).await;
         let backup = acme.state();

@@ -119,9 +119,6 @@ fn keep_other(
             "it does not answer with a quorum; `cluster conflicts` lists the known clusters",
         ));
     };
-    if sighting.other.standing.is_none() {
-        return Err(refused("it runs version 0.1.0; stop the replicas of this cluster instead"));
-    }
     if rules::concession(&sighting.other)
         .is_some_and(|made| made.winner != own.cluster_id || !sighting.is_proven())
     {

@@ -37,7 +37,7 @@ impl Sighting {
 
     /// A replica that lacks the proof or the quorum must not hide another one that has them.
     fn strength(&self) -> (bool, bool, bool, Trust) {
-        (self.is_proven(), self.other.has_quorum, self.other.standing.is_some(), self.trust)
+        (self.is_proven(), self.other.has_quorum, self.trust)
     }
 
     /// Returns the concession that the cluster `own` owes to the sighted one.

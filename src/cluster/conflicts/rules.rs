@@ -48,9 +48,6 @@ pub(super) fn loses(own: &Introduction, other: &Introduction) -> Option<Ground> 
     if let Some(choice) = choice_between(own, other) {
         return (choice.survivor == other.cluster_id).then_some(Ground::Chosen);
     }
-    if own.standing.is_none() || other.standing.is_none() {
-        return loses_beside_0_1(own, other).then_some(Ground::Unused);
-    }
     if let Some(fork) = fork_from(other, &own.cluster_id) {
         return supersedes(other, own, fork).then_some(Ground::Superseded);
     }
@@ -82,16 +79,6 @@ fn rank(cluster: &Introduction, other: &Introduction) -> impl Ord + use<> {
     let is_drill = common_fork(cluster, other).is_some_and(|fork| fork.is_drill);
     let age = Reverse((cluster.created_at_ms, cluster.cluster_id.clone()));
     (!is_drill, !is_fresh(cluster, other), cluster.changed_at_ms, cluster.voters, age)
-}
-
-/// Version 0.1.0 does not report its changes, and yields by this order.
-fn loses_beside_0_1(own: &Introduction, other: &Introduction) -> bool {
-    let rank = |cluster: &Introduction, compared: &Introduction| {
-        let is_origin = compared.origins.contains(&cluster.cluster_id);
-        let age = Reverse((cluster.created_at_ms, cluster.cluster_id.clone()));
-        (is_origin, cluster.has_nodes, cluster.voters, age)
-    };
-    is_fresh(own, other) && rank(own, other) < rank(other, own)
 }
 
 /// Returns the last choice of an operator between these two clusters.

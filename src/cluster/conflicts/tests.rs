@@ -192,17 +192,6 @@ async fn the_choice_of_a_thief_is_not_repeated_as_advice() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_of_version_0_1_is_not_expected_to_follow_a_choice() {
-    let world = World::recovered().await;
-    let old = Introduction { standing: None, ..replica(&world.origin, URL).introduction() };
-    let copy = replica(&world.copy, URL);
-    copy.note(old, Trust::Reached, false, " at o1".to_owned());
-    copy.keep_cluster(None).await.unwrap();
-    let warning = copy.report().findings[0].to_string();
-    assert!(warning.contains("0.1.0, which ignores `cluster keep`"), "{warning}");
-}
-
-#[tokio::test(start_paused = true)]
 async fn the_record_of_a_replica_that_has_yielded_names_its_successor() {
     for has_quorum in [true, false] {
         let mut world = World::recovered().await;

@@ -117,9 +117,6 @@ fn specific_remedy(own: &Introduction, sighting: &Sighting) -> Option<String> {
     } else if rules::concession(other).is_some() {
         "list its changes with `cluster conflicts` there; then stop its replicas, move their data \
          directories aside, and join their hosts to the active cluster"
-    } else if other.standing.is_none() {
-        "that cluster runs version 0.1.0, which ignores `cluster keep`; compare the audit logs, \
-         and stop the replicas of the cluster that you do not need"
     } else {
         let survivor = &rules::choice_between(own, other)?.survivor;
         return Some(format!(

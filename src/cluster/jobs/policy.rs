@@ -26,7 +26,7 @@ pub(super) fn store_references(input: &JobInput<'_>) -> Vec<Op> {
 pub(super) fn update_alarm(input: &JobInput<'_>) -> Vec<Op> {
     let hidden = input.state.policy().and_then(|policy| alarm(policy));
     let command = match hidden.or_else(|| email_case_alarm(input.state)) {
-        Some(alarm) => alarm.command(SUBJECT, input.state, input.level),
+        Some(alarm) => alarm.command(SUBJECT, input.state),
         None => clear_command(SUBJECT, input.state),
     };
     Vec::from_iter(command.map(Op::SetAlarm))

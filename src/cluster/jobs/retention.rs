@@ -1,40 +1,25 @@
 //! Jobs that delete old pre-auth keys, audit records and changes of the undo journal.
 
-use std::time::Duration;
-
 use hydrascale_config::AuditRetention;
 use hydrascale_proto::state::v1::DeletePreAuthKey;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::LEVEL_0_2;
-use hydrascale_types::Timestamp;
 
 use super::JobInput;
 
 /// Maximum number of keys that one run deletes in an additional tailnet, because others wait for it.
 const KEYS_MAX: usize = 1000;
-/// Longest retention that follows the cluster time while the cluster cannot record running time.
-const SHORT_RETENTION: Duration = Duration::from_hours(1);
 
 /// Deletes the pre-auth keys that were revoked, used or expired long enough ago.
 pub(super) fn delete_keys(input: &JobInput<'_>) -> Vec<Op> {
     let Some(config) = input.config else { return Vec::new() };
     let retention = config.retention(input.state);
-    let [revoked, expired] =
-        [retention.revoked_keys, retention.expired_keys].map(|period| cutoff(input, period?));
+    let [revoked, expired] = [retention.revoked_keys, retention.expired_keys]
+        .map(|period| input.running_time.cutoff(period?));
     let mut keys = input.state.pre_auth_keys_to_delete(revoked, expired);
     if !input.state.is_first() {
         keys.truncate(KEYS_MAX);
     }
     keys.into_iter().map(|key_id| DeletePreAuthKey { key_id }.into()).collect()
-}
-
-fn cutoff(input: &JobInput<'_>, period: Duration) -> Option<Timestamp> {
-    // A short retention frees a quota, which cannot wait for the end of an upgrade.
-    if period <= SHORT_RETENTION && input.level.is_some_and(|level| level < LEVEL_0_2) {
-        Some(input.now.saturating_sub(period))
-    } else {
-        input.running_time.cutoff(period)
-    }
 }
 
 /// Deletes one batch of the changes that are too old to be undone.

@@ -150,7 +150,6 @@ impl Runner {
         let leader = self.cluster.replica_id();
         let now = self.cluster.now();
         let running_time = self.cluster.running_time();
-        let level = self.cluster.status().feature_level;
         move |state| match state.tailnet() {
             Some(_) => due(&JobInput {
                 state,
@@ -158,7 +157,6 @@ impl Runner {
                 leader,
                 now,
                 running_time: &running_time,
-                level,
             }),
             // The tailnet is not created yet, or was removed.
             None => Vec::new(),

@@ -71,7 +71,6 @@ fn metrics(cluster: &Cluster) -> String {
 #[tokio::test(start_paused = true)]
 async fn each_tailnet_has_its_own_retention_also_while_it_is_idle() {
     let (first, control) = Tailnet::builder().start().await;
-    first.finalize_upgrade().await.unwrap();
     let idle = first.create_tailnet("acme").await;
     add_key(&first).await;
     add_key(&idle).await;
@@ -98,9 +97,7 @@ async fn clocks_that_are_two_years_ahead_for_70_s_erase_nothing() {
         let idle = first.create_tailnet("acme").await;
         add_key(&first).await;
         add_key(&idle).await;
-        if is_upgraded {
-            first.finalize_upgrade().await.unwrap();
-        }
+        if is_upgraded {}
         start(&first, "").await;
         control.advance(730 * DAY);
         sleep(70 * MOMENT).await;
@@ -115,7 +112,6 @@ async fn clocks_that_are_two_years_ahead_for_70_s_erase_nothing() {
 #[tokio::test(start_paused = true)]
 async fn an_idle_leader_records_its_running_time_in_few_entries() {
     let (cluster, control) = Tailnet::builder().start().await;
-    cluster.finalize_upgrade().await.unwrap();
     start(&cluster, "").await;
     let index = cluster.applied_index();
     for _ in 0..35 {
@@ -241,7 +237,6 @@ fn access_does_not_survive_when_its_user_may_no_longer_request_it() {
         leader: ReplicaId(1),
         now: net.now,
         running_time: &net.state.running_time(),
-        level: None,
     });
     for command in due {
         net.ok(command);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::{FEATURE_LEVELS, LEVEL_0_2};
+use hydrascale_raft::FEATURE_LEVELS;
 use hydrascale_state::settings::level_of_key;
 use hydrascale_types::ReplicaId;
 use tokio::sync::broadcast::error::RecvError;
@@ -150,19 +150,8 @@ fn is_announced(cluster: &Cluster, up: &pb::ReplicaUp) -> bool {
     let pin = replica.relay.as_ref().map(|relay| &relay.cert_name);
     replica.incarnation == up.incarnation
         && replica.down_since.is_none()
-        && replica.config_digest == up.config_digest
-        && (replica.config == up.config || replica.config == storable_config(cluster, up))
+        && replica.config == up.config
         && pin == up.relay.as_ref().map(|relay| &relay.cert_name)
-}
-
-/// Returns the part of the configuration summary that the cluster's feature level allows.
-fn storable_config(cluster: &Cluster, up: &pb::ReplicaUp) -> Option<pb::ConfigSummary> {
-    let mut config = cluster.comparable_config(up.config.as_ref()?);
-    if feature_level(cluster) < LEVEL_0_2 {
-        config.findings.clear();
-        config.values.clear();
-    }
-    Some(config)
 }
 
 /// Announces the replica unless the state already contains it, and the settings of its
@@ -219,8 +208,11 @@ async fn attempt(
         create_tailnet(cluster, announcement).await?;
     }
     if !is_announced(cluster, &announcement.up) {
-        let config = storable_config(cluster, &announcement.up);
-        let up = Op::ReplicaUp(pb::ReplicaUp { config, ..announcement.up.clone() });
+        // A replica serves clients once it is announced, and needs the client settings for that.
+        if let Some(file) = file.filter(|file| file.fills_gap(&cluster.state())) {
+            propose_settings(cluster, file).await?;
+        }
+        let up = Op::ReplicaUp(announcement.up.clone());
         let proposed = cluster.propose(up).await;
         proposed.map_err(|error| Failure::of("this replica", error))?;
         tracing::info!(

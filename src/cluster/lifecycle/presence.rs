@@ -156,7 +156,6 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn tailnets_take_turns_to_finish_large_suspensions() {
         let (first, _control) = Tailnet::builder().start().await;
-        first.finalize_upgrade().await.unwrap();
         let acme = first.create_tailnet("acme").await;
         let user = add_routers(&first, 1..31).await;
         assert!(first.metrics().limit_hits(Limit::EntrySteps) > 0);
@@ -185,7 +184,6 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_new_leader_finishes_a_large_suspension() {
         let (cluster, control) = Tailnet::builder().start().await;
-        cluster.finalize_upgrade().await.unwrap();
         let user = add_routers(&cluster, 1..21).await;
         cluster.ok(op::suspend(user, true)).await;
         control.join(ReplicaId(2)).await.unwrap();
@@ -222,7 +220,6 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_rest_of_a_full_entry_waits_for_the_share_of_its_tailnet() {
         let (first, _control) = Tailnet::builder().start().await;
-        first.finalize_upgrade().await.unwrap();
         let acme = first.create_tailnet("acme").await;
         add_routers(&acme, 1..31).await;
         let state = acme.state();

@@ -142,16 +142,13 @@ impl Verdict {
             self.obstacles.push(format!("{label} has a damaged store and needs a repair"));
         }
         match result {
-            Ok(_) | Err(PreflightError::Unsupported) if !will_restart => {}
+            Ok(_) if !will_restart => {}
             Ok(PreflightReply { errors, warnings, .. }) => {
                 self.obstacles
                     .extend(errors.iter().map(|error| format!("{label} would not start: {error}")));
                 self.warnings.extend(warnings.iter().map(|warning| format!("{label}: {warning}")));
             }
-            Err(error @ PreflightError::Unsupported) => self.warnings.push(format!(
-                "{label} was not checked: {error}; run the new version's `configtest` on its host"
-            )),
-            Err(error @ (PreflightError::TimedOut | PreflightError::Failed(_))) => {
+            Err(error) => {
                 self.obstacles.push(format!("{label} could not be checked: {error}"));
             }
         }
@@ -219,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_blocks_only_its_own_replica_and_an_old_version_only_warns() {
+    fn an_error_blocks_only_its_own_replica() {
         let broken =
             PreflightReply { errors: vec!["no key".to_owned()], ..PreflightReply::default() };
         let damaged = PreflightReply { needs_repair: true, ..PreflightReply::default() };
@@ -228,8 +225,6 @@ mod tests {
             (Ok(broken), false, (0, 0)),
             (Ok(damaged), false, (1, 0)),
             (Err(PreflightError::TimedOut), true, (1, 0)),
-            (Err(PreflightError::Unsupported), true, (0, 1)),
-            (Err(PreflightError::Unsupported), false, (0, 0)),
         ] {
             let mut verdict = Verdict::default();
             verdict.add(&MemberStatus::default(), will_restart, result);

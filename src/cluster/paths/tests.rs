@@ -121,7 +121,6 @@ async fn a_message_reaches_only_its_own_tailnet() {
 async fn two_replicas() -> (Cluster, Cluster, LocalControl) {
     let (first, control) = Tailnet::builder().user("alice").nodes(1).start().await;
     let second = control.join(ReplicaId(2)).await.unwrap();
-    first.finalize_upgrade().await.unwrap();
     (first, second, control)
 }
 

@@ -1,11 +1,8 @@
 //! Alarms: failures outside the cluster that `cluster status` shows on every replica.
 
-mod downgrade;
-
 use hydrascale_findings::{Finding, FindingCode};
 use hydrascale_proto::state::v1::SetAlarm;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_raft::LEVEL_0_2;
 use hydrascale_state::State;
 
 use crate::handle::Cluster;
@@ -39,20 +36,11 @@ impl Alarm {
         Self { remedy: one_line(remedy, REMEDY_CHARS_MAX), ..self }
     }
 
-    /// Returns the command that raises the alarm at a feature level; `None` if `state` has the alarm.
-    pub(crate) fn command(
-        &self,
-        subject: &str,
-        state: &State,
-        level: Option<u32>,
-    ) -> Option<SetAlarm> {
+    /// Returns the command that raises the alarm ; `None` if `state` has the alarm.
+    pub(crate) fn command(&self, subject: &str, state: &State) -> Option<SetAlarm> {
         let Self { code, problem, remedy } = self.clone();
         let subject = subject.to_owned();
-        let op = if level >= Some(LEVEL_0_2) {
-            SetAlarm { subject, text: problem, code: code.name().to_owned(), remedy }
-        } else {
-            SetAlarm { subject, text: format!("{problem}; {remedy}"), ..SetAlarm::default() }
-        };
+        let op = SetAlarm { subject, text: problem, code: code.name().to_owned(), remedy };
         let is_raised = state.alarm_rows().any(|row| {
             row.subject == op.subject
                 && row.text == op.text
@@ -85,7 +73,7 @@ impl Cluster {
     /// Logs and stores the alarm about `subject`, unless it is already stored. There is one attempt,
     /// so callers repeat the call at each failure.
     pub async fn raise_alarm(&self, subject: &str, alarm: &Alarm) {
-        let command = alarm.command(subject, &self.state(), self.status().feature_level);
+        let command = alarm.command(subject, &self.state());
         self.set_alarm(subject, command).await;
     }
 
@@ -104,7 +92,7 @@ impl Cluster {
             return;
         }
         let own = format!("{prefix}{}", self.replica_id());
-        match alarm.filter(|_| !self.has_withdrawn(prefix)) {
+        match alarm {
             Some(alarm) => self.raise_alarm(&own, alarm).await,
             None => self.clear_alarm(&own).await,
         }
@@ -116,9 +104,6 @@ impl Cluster {
             && self.leads()
         {
             self.clear_alarm(subject).await;
-        }
-        if let Some(subject) = self.alarm_of_downgraded_replica(prefix) {
-            self.clear_alarm(&subject).await;
         }
     }
 
@@ -162,21 +147,5 @@ mod tests {
         assert_eq!(cluster.report().warnings, ["DNS provider: no answer; wait"]);
         cluster.clear_alarm("DNS provider").await;
         assert!(cluster.report().warnings.is_empty());
-    }
-
-    #[test]
-    fn an_alarm_gets_its_code_only_when_all_replicas_can_store_it() {
-        let mut tailnet = Tailnet::builder().build();
-        let alarm = Alarm::new(FindingCode::WebhookFailing, "status 500").with_remedy("wait");
-        for (level, code) in [(LEVEL_0_2 - 1, "unclassified"), (LEVEL_0_2, "webhook_failing")] {
-            let op = alarm.command("webhook 1", &tailnet.state, Some(level)).unwrap();
-            let required = hydrascale_state::required_level(&op.clone().into());
-            assert_eq!(required == LEVEL_0_2, level == LEVEL_0_2);
-            tailnet.ok(op);
-            let finding = alarm_findings(&tailnet.state).next().unwrap();
-            assert_eq!(finding.code.name(), code);
-            assert_eq!(finding.to_string(), "webhook 1: status 500; wait");
-            assert_eq!(alarm.command("webhook 1", &tailnet.state, Some(level)), None);
-        }
     }
 }

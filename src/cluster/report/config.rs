@@ -92,15 +92,8 @@ impl<'a> Configs<'a> {
     }
 }
 
-/// Returns the code, problem and remedy of each finding. Below `LEVEL_0_2` only lines are announced.
+/// Returns the code, problem and remedy of each finding.
 fn announced_findings(config: &ConfigSummary) -> Vec<(FindingCode, &str, &str)> {
-    if config.findings.is_empty() {
-        return config
-            .warnings
-            .iter()
-            .map(|line| (FindingCode::Unclassified, &**line, ""))
-            .collect();
-    }
     config
         .findings
         .iter()

@@ -34,11 +34,11 @@ mod tests {
     use super::*;
     use crate::Limit;
     use crate::testing::{Start as _, Tailnet, op};
+    use hydrascale_proto::state::v1::ApiKeyRow;
 
     #[tokio::test]
     async fn a_full_tailnet_has_a_warning_and_its_refusals_are_counted() {
         let (first, _control) = Tailnet::builder().start().await;
-        first.finalize_upgrade().await.unwrap();
         let acme = first.create_tailnet("acme").await;
         acme.ok(op::create_user("ann")).await;
         assert_eq!(storage_warning(&acme.state()), None);
@@ -54,9 +54,8 @@ mod tests {
     #[test]
     fn a_key_with_many_scopes_from_an_earlier_level_is_named() {
         let mut net = Tailnet::new();
-        let ctx = ApplyContext { index: 9, now: net.now, level: 4 };
-        let command = Command { op: Some(op::api_key(1, None, &["tag:a"; 300]).into()) };
-        net.state.apply(&ctx, &command).unwrap();
+        net.ok(op::api_key(1, None, &["tag:a"]));
+        net.edit_rows("api_keys", |row: &mut ApiKeyRow| row.scopes = vec!["tag:a".to_owned(); 300]);
         let problem = key_scopes_warning(&net.state).unwrap().problem;
         assert_eq!(problem, "API key 000000000001 has 300 scopes, but the limit is 256");
     }

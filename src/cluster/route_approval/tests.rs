@@ -185,7 +185,6 @@ async fn the_routes_of_an_offline_connector_are_withdrawn_with_the_last_applicat
 async fn a_rollback_withdraws_only_what_the_reverted_policy_approved() {
     let narrow = r#"{"autoApprovers": {"routes": {"10.1.0.0/16": ["alice@"]}}}"#;
     let mut approver = Approver::new().await;
-    approver.cluster.finalize_upgrade().await.unwrap();
     approver.policy(narrow).await;
     let office = approver.router(1, r#"["10.2.0.0/16"]"#).await;
     approver.set_routes(office, &["10.2.0.0/16"]).await;
@@ -210,7 +209,6 @@ async fn a_rollback_withdraws_only_what_the_reverted_policy_approved() {
 #[tokio::test(start_paused = true)]
 async fn a_rollback_does_not_approve_a_route_that_an_administrator_had_withdrawn() {
     let mut approver = Approver::new().await;
-    approver.cluster.finalize_upgrade().await.unwrap();
     approver.policy(POLICY).await;
     let laptop = approver.router(1, r#"["10.1.0.0/24"]"#).await;
     approver.set_routes(laptop, &[]).await;

@@ -237,17 +237,6 @@ fn a_strict_umask_does_not_lock_the_service_out() {
     assert!(String::from_utf8_lossy(&output.stdout).contains("ok. 1 passed"), "{output:?}");
 }
 
-#[test]
-fn an_old_server_is_not_asked_for_a_setup_token() {
-    assert!(
-        check_token_support(Some(Levels { min: 3, max: 4 }))
-            .unwrap_err()
-            .to_string()
-            .contains("upgrade")
-    );
-    check_token_support(Some(Levels { min: 3, max: 5 })).unwrap();
-}
-
 fn empty_host() -> (TempDir, Host) {
     let dir = tempfile::tempdir().unwrap();
     let host = Host {

@@ -59,7 +59,6 @@ fn the_examples_for_requesters_and_approvers_succeed() {
 /// Starts a replica, and returns the environments of the member ann and the approver bob.
 async fn start() -> [Environment; 2] {
     let mut world = TestTailnet::new().await;
-    world.cluster.finalize_upgrade().await.unwrap();
     world.propose(op::set_policy(POLICY)).await;
     world.node("ann", "laptop", &[]).await;
     world.node("bob", "desk", &[]).await;

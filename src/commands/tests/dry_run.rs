@@ -49,7 +49,6 @@ const OTHER_COMMANDS: &[&str] = &[
 
 async fn office() -> TestTailnet {
     let mut world = TestTailnet::new().await;
-    world.cluster.finalize_upgrade().await.unwrap();
     world.propose(op::set_policy(POLICY)).await;
     world.node("alice", "laptop", &[]).await;
     world.node("bob", "build-1", &[]).await;
@@ -214,27 +213,21 @@ fn a_terminal_does_not_ask_for_routine_changes_with_force_or_as_headscale() {
 
 #[test]
 fn without_a_preview_a_dry_run_fails_and_a_terminal_still_deletes() {
-    for (status, message, error) in [
-        (StatusCode::NOT_FOUND, "there is no such API route", "needs version 0.2.0"),
-        (StatusCode::TOO_MANY_REQUESTS, "too many requests", "too many requests"),
-    ] {
-        let replica = start_refusing(is_dry_run, status, message);
-        let (code, _, err) =
-            call(&replica.environment, "hydrascale nodes delete laptop --dry-run", "");
-        assert!(code == 1 && err.contains(error), "{err}");
-        let mut terminal = Terminal::run(&replica, "hydrascale nodes delete laptop");
-        terminal.expect_question(&["Delete node laptop?"]);
-        terminal.answer("y");
-        terminal.expect_result("Deleted node laptop");
-    }
+    let replica = start_refusing(is_dry_run, StatusCode::TOO_MANY_REQUESTS, "too many requests");
+    let (code, _, err) = call(&replica.environment, "hydrascale nodes delete laptop --dry-run", "");
+    assert!(code == 1 && err.contains("too many requests"), "{err}");
+    let mut terminal = Terminal::run(&replica, "hydrascale nodes delete laptop");
+    terminal.expect_question(&["Delete node laptop?"]);
+    terminal.answer("y");
+    terminal.expect_result("Deleted node laptop");
 }
 
 #[test]
-fn a_terminal_asks_before_a_change_that_an_old_replica_cannot_preview() {
-    let replica = start_refusing(is_dry_run, StatusCode::NOT_FOUND, "there is no such API route");
+fn a_terminal_asks_before_a_change_that_cannot_be_previewed() {
+    let replica = start_refusing(is_dry_run, StatusCode::TOO_MANY_REQUESTS, "too many requests");
     for (answer, result) in [("n", "Nothing was changed"), ("y", "added tag:ci")] {
         let mut terminal = Terminal::run(&replica, "hydrascale nodes tag laptop --add tag:ci");
-        terminal.expect_question(&["a preview needs version 0.2.0", "Apply this change?"]);
+        terminal.expect_question(&["too many requests", "Apply this change?"]);
         terminal.answer(answer);
         terminal.expect_result(result);
     }

@@ -66,7 +66,6 @@ const FILES: [&str; 6] = [".hujson", ".json", ".jsonl", ".key", ".keys", "/man1"
 
 pub(super) async fn office() -> TestTailnet {
     let mut world = TestTailnet::new().await;
-    world.cluster.finalize_upgrade().await.unwrap();
     world.propose(op::set_policy("{}")).await;
     world.propose(op::set_policy(POLICY)).await;
     world.node("alice", "laptop", &[]).await;

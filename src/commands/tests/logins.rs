@@ -48,7 +48,6 @@ fn commands_go_to_the_cluster_of_the_current_login() {
 fn a_change_names_its_tailnet_if_the_cluster_has_several() {
     let replica = Replica::start(async |socket| {
         let world = TestTailnet::new().await;
-        world.cluster.finalize_upgrade().await.unwrap();
         serve(world, socket);
     });
     let notes = |line: &str| call(&replica.environment, &format!("hydrascale {line}"), "").2;

@@ -63,18 +63,6 @@ fn the_restore_of_a_user_is_undone_by_its_record() {
 }
 
 #[test]
-fn a_stolen_node_is_deleted_during_an_upgrade() {
-    let replica = Replica::start(async |socket| {
-        let mut world = TestTailnet::new().await;
-        world.node("ann", "laptop", &[]).await;
-        serve(world, socket);
-    });
-    assert!(run(&replica, "nodes delete laptop --dry-run", "").unwrap().contains("is permanent"));
-    run(&replica, "nodes delete laptop --stolen", "y\n").unwrap();
-    assert!(!run(&replica, "nodes list", "").unwrap().contains("laptop"));
-}
-
-#[test]
 fn a_restored_node_with_an_expired_key_is_marked() {
     let replica = with_deleted_nodes();
     run(&replica, "nodes expire desk --force", "").unwrap();
@@ -100,7 +88,6 @@ fn a_key_is_revoked_by_the_same_text_that_an_undo_takes() {
 fn with_deleted_nodes() -> Replica {
     let replica = Replica::start(async |socket| {
         let mut world = TestTailnet::new().await;
-        world.cluster.finalize_upgrade().await.unwrap();
         for (user, node) in [("ann", "laptop"), ("bob", "phone"), ("cy", "desk")] {
             world.node(user, node, &[]).await;
         }

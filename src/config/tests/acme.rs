@@ -9,7 +9,7 @@ fn text(lines: &str) -> String {
 #[test]
 fn the_defaults_are_those_of_headscale_and_the_digest_stays() {
     let config = check(&text("tls_letsencrypt_cache_dir: cache")).unwrap();
-    assert_eq!(config.shared_digest(), check(MINIMAL).unwrap().shared_digest());
+    assert_eq!(config.summary().shared_keys, check(MINIMAL).unwrap().summary().shared_keys);
     assert!(format!("{:?}", config.notices).contains("tls_letsencrypt_cache_dir: no effect"));
     let acme = config.acme.unwrap();
     assert_eq!(acme.settings.hostname, "hs.example.org");

@@ -27,7 +27,6 @@ fn headscales_keys_are_the_first_provider_and_others_follow() {
     assert_eq!(second.client_secret, ClientSecret::File("/run/b.txt".into()));
     assert_eq!(notices(&config), "");
     assert!(config.unsupported.is_empty() && !format!("{config:?}").contains("hush"));
-    assert_eq!(config.shared_digest(), check(MINIMAL).unwrap().shared_digest());
 }
 
 #[test]

@@ -148,7 +148,7 @@ fn an_error_does_not_quote_a_url_with_credentials() {
     assert!(!error.to_string().contains("hush"), "{error}");
 }
 
-/// Sets each tailnet setting of version 0.1.0 to a value other than its default.
+/// Sets each tailnet setting that always has a digest to a value other than its default.
 const TAILNET_SETTINGS: &str = "
 node:
   expiry: 30d
@@ -178,19 +178,13 @@ fn a_reload_applies_all_tailnet_settings() {
 
 /// Other digests would be reported as a difference between the replicas during an upgrade.
 #[test]
-fn a_file_has_the_digests_that_version_0_1_0_computes() {
+fn a_file_has_the_digests_that_earlier_versions_compute() {
     let digests = [MINIMAL, &with_tailnet_settings()].map(|text| {
         let config = check(text).unwrap();
         let mut keys = config.summary().shared_keys;
         keys.sort_by(|one, other| one.key.cmp(&other.key));
         let keys: String = keys.into_iter().flat_map(|entry| [entry.key, entry.digest]).collect();
-        format!("{} {:.32}", config.shared_digest(), blake3::hash(keys.as_bytes()).to_hex())
+        format!("{:.32}", blake3::hash(keys.as_bytes()).to_hex())
     });
-    assert_eq!(
-        digests,
-        [
-            "9b9c8dbf239e0d6126d6b015d6775dff 8b3632bced64f6b06d28b20a12ae6347",
-            "2fa91dab30d9759cb41cf1025d123ada 6452306f9aef3b5eb8bee9c2e333a3c4"
-        ]
-    );
+    assert_eq!(digests, ["8b3632bced64f6b06d28b20a12ae6347", "6452306f9aef3b5eb8bee9c2e333a3c4"]);
 }

@@ -7,8 +7,6 @@ import { redraw } from './redraw';
 /** Requests that do not change a tailnet. */
 const WITHOUT_DRY_RUN = /^\w+ \/v\d\/(cluster\/|certificate\/|oidc\/(test|provider)|webhooks\/.*\/test)/;
 
-/** Reason for a missing preview at a replica with version 0.1.0. */
-export const TOO_OLD = 'a preview needs version 0.2.0';
 
 export type Section = 'gained' | 'lost' | 'potential' | 'hosts' | 'nodes' | 'netmaps';
 export type Listing = { items: { text: string }[]; total: number };
@@ -44,9 +42,7 @@ export let question: Question | undefined;
 
 /** Returns what a request such as `DELETE /v1/node/7` would do, and throws if it would be refused. */
 export const dryRun = <T>(request: string, options: Options = {}) =>
-  call<DryRun<T>>(request.replace(/ \/v\d/, '$&/dry-run'), { ...options, isRead: true }).catch((thrown) => {
-    throw asError(thrown).message.includes('no such API route') ? new ApiError(TOO_OLD) : thrown;
-  });
+  call<DryRun<T>>(request.replace(/ \/v\d/, '$&/dry-run'), { ...options, isRead: true });
 
 /** Returns true if the error of a dry run says nothing about the change itself. */
 export const isInconclusive = ({ status }: ApiError) => status === 0 || status === 429 || status >= 500;

@@ -55,7 +55,7 @@ pub(crate) async fn handle(session: &Session, body: RecvStream) -> Result<Reply,
             action: "node.report_posture".to_owned(),
             target: name,
         };
-        control.cluster().propose_audited_from_0_2(op, event).await.map_err(not_stored)?;
+        control.cluster().propose_audited(op, event).await.map_err(not_stored)?;
     }
     Ok(Reply::empty(StatusCode::OK))
 }

@@ -64,7 +64,7 @@ impl Call<'_> {
             action: action.to_owned(),
             target: "Tailnet Lock".to_owned(),
         };
-        match self.control.cluster().propose_audited_from_0_2(op, event).await {
+        match self.control.cluster().propose_audited(op, event).await {
             Ok(_) => Ok(()),
             Err(ProposeError::Refused(refusal)) => Err(conflict(refusal.message)),
             Err(error) => Err(Reply::unavailable(error)),

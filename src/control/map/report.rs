@@ -32,17 +32,13 @@ pub(super) struct Report<'a> {
 }
 
 impl Report<'_> {
-    /// Sends the paths to the node's peers. Returns false if they must go through the log instead.
-    pub(super) fn send_paths(&self, node: &Node) -> bool {
-        let reports = self.session.control.cluster().paths();
-        let is_enabled = reports.is_enabled(node);
-        if is_enabled
-            && self.is_current()
+    /// Sends the paths to the node's peers.
+    pub(super) fn send_paths(&self, node: &Node) {
+        if self.is_current()
             && let Some(paths) = self.paths()
         {
-            reports.report(node, self.session.start, paths);
+            self.session.control.cluster().paths().report(node, self.session.start, paths);
         }
-        is_enabled
     }
 
     /// Proposes the values that differ from the node, in the background. `stale` is true if the
@@ -50,12 +46,7 @@ impl Report<'_> {
     ///
     /// # Errors
     /// Returns the response to send instead.
-    pub(super) fn store(
-        &self,
-        node: &Node,
-        stale: bool,
-        has_sent_paths: bool,
-    ) -> Result<(), Reply> {
+    pub(super) fn store(&self, node: &Node, stale: bool) -> Result<(), Reply> {
         if !self.is_current() {
             return Ok(());
         }
@@ -63,7 +54,7 @@ impl Report<'_> {
         // Checked before the state is read: a report that is no longer pending is in that state.
         let is_pending = cluster.has_pending_report(node.id);
         let state = cluster.state();
-        let all = self.update(&state, node.id, has_sent_paths);
+        let all = self.update(&state, node.id);
         let changes = changes(&state, all.clone());
         if !stale && let Some(changes) = &changes {
             limit_changes(self.session, changes)?;
@@ -84,49 +75,34 @@ impl Report<'_> {
         let hostinfo = self.request.hostinfo.as_ref();
         let home = hostinfo.and_then(|hostinfo| hostinfo.net_info.as_ref()?.home_derp());
         let region = home.map_or(0, |region| region.0.into());
-        Paths::parse(self.endpoints().as_ref(), region, self.disco_key())
+        let endpoints = Some(endpoints(self.request))
+            .filter(|endpoints| self.is_separate || !endpoints.addresses.is_empty());
+        let disco_key = self.request.disco_key.as_ref().map_or(&[][..], |key| key.as_bytes());
+        Paths::parse(endpoints.as_ref(), region, disco_key)
     }
 
-    fn update(&self, state: &State, node: NodeId, has_sent_paths: bool) -> pb::UpdateNode {
+    fn update(&self, state: &State, node: NodeId) -> pb::UpdateNode {
         let capver = u16::try_from(self.request.version).ok().filter(|capver| *capver != 0);
         let is_off = self.request.debug_flags.iter().any(|flag| flag == FORWARDING_OFF);
         let hostinfo = self.request.hostinfo.as_ref();
         let is_router = hostinfo.is_some_and(|hostinfo| !hostinfo.routable_ips.is_empty());
         let changed_forwarding = state.webhooks().ip_forwarding_update(node, is_off);
-        let mut update = pb::UpdateNode {
+        pb::UpdateNode {
             node_id: node.0,
             hostinfo_json: storable_hostinfo(self.session, self.body),
             capver: capver.map(u32::from),
             ip_forwarding_off: is_router.then_some(is_off).or(changed_forwarding),
             ..pb::UpdateNode::default()
-        };
-        if !has_sent_paths {
-            update.endpoints = self.endpoints();
-            update.disco_key = Bytes::copy_from_slice(self.disco_key());
         }
-        update
-    }
-
-    fn endpoints(&self) -> Option<pb::Endpoints> {
-        let endpoints = endpoints(self.request);
-        (self.is_separate || !endpoints.addresses.is_empty()).then_some(endpoints)
-    }
-
-    fn disco_key(&self) -> &[u8] {
-        self.request.disco_key.as_ref().map_or(&[][..], |key| key.as_bytes())
     }
 }
 
 /// Removes the stored values from an update; returns `None` if no value is left.
 fn changes(state: &State, mut update: pb::UpdateNode) -> Option<pb::UpdateNode> {
     let node = state.node(NodeId(update.node_id))?;
-    if node.disco_key.is_some_and(|key| key.as_bytes()[..] == update.disco_key[..]) {
-        update.disco_key.clear();
-    }
     if *update.hostinfo_json == *node.hostinfo_json {
         update.hostinfo_json.clear();
     }
-    update.endpoints.take_if(|endpoints| are_stored(node, endpoints));
     update.capver.take_if(|capver| *capver == u32::from(node.capver));
     update
         .ip_forwarding_off
@@ -140,7 +116,7 @@ fn changes(state: &State, mut update: pb::UpdateNode) -> Option<pb::UpdateNode> 
 /// # Errors
 /// Returns the response to send instead. The client repeats its request with its newest values.
 fn limit_changes(session: &Session, update: &pb::UpdateNode) -> Result<(), Reply> {
-    if update.disco_key.is_empty() && update.hostinfo_json.is_empty() && update.capver.is_none() {
+    if update.hostinfo_json.is_empty() && update.capver.is_none() {
         return Ok(());
     }
     let control = &session.control;
@@ -179,12 +155,4 @@ fn endpoints(request: &MapRequest) -> pb::Endpoints {
         }
     }
     endpoints
-}
-
-fn are_stored(node: &Node, endpoints: &pb::Endpoints) -> bool {
-    let reported = endpoints.addresses.iter().zip(&endpoints.types);
-    node.endpoints.len() == endpoints.addresses.len()
-        && node.endpoints.iter().zip(reported).all(|(stored, (addr, kind))| {
-            stored.addr.to_string() == *addr && u32::from(stored.kind) == *kind
-        })
 }

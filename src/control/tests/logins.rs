@@ -76,7 +76,6 @@ async fn a_client_that_waits_at_a_replica_that_is_cut_off_is_sent_elsewhere() {
 #[tokio::test(start_paused = true)]
 async fn a_client_that_restarted_while_its_node_was_deleted_needs_no_login_after_a_restore() {
     let server = TestServer::start().await;
-    server.cluster.finalize_upgrade().await.unwrap();
     let user = server.create_user("ann").await;
     let client = TestClient::new(1);
     let session = client.dial(&server).await;
@@ -169,7 +168,6 @@ async fn logins_beyond_the_rate_are_told_to_come_back() {
 #[tokio::test]
 async fn a_login_starts_in_one_round_but_not_for_a_node_that_was_just_admitted_elsewhere() {
     let server = TestServer::start().await;
-    server.cluster.finalize_upgrade().await.unwrap();
     let behind = server.lagging_sibling().await;
     let user = server.create_user("ann").await;
     let client = TestClient::new(1);

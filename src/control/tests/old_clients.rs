@@ -1,6 +1,7 @@
 //! Tests of clients that are refused as too old.
 
-use hydrascale_netmap::NetmapConfig;
+use hydrascale_state::settings::{Setting, Settings};
+use hydrascale_state::testing::op::change_setting;
 use hydrascale_types::Release;
 use serde_json::{Value, json};
 
@@ -21,29 +22,28 @@ async fn warnings(server: &TestServer) -> String {
 
 #[tokio::test]
 async fn a_client_below_the_minimum_stays_but_cannot_log_in_and_is_listed_until_its_update() {
-    let lenient = TestServer::start().await;
-    let ann = lenient.create_user("ann").await;
-    let key = lenient.create_key(ann, |key| key.reusable = true).await;
-    let mut config = NetmapConfig::default();
-    config.features.minimum_release = Release::parse("1.90");
-    let strict = lenient.sibling().await.with_config(config);
-    let error = async |server: &TestServer, seed, key: &str, host| {
+    let server = TestServer::start().await;
+    let ann = server.create_user("ann").await;
+    let key = server.create_key(ann, |key| key.reusable = true).await;
+    let error = async |seed, key: &str, host| {
         let client = TestClient::new(seed);
-        let session = client.dial(server).await;
+        let session = client.dial(&server).await;
         let response = session.register(&request(&client, key, host)).await;
         response["Error"].as_str().unwrap_or_default().to_owned()
     };
-    for server in [&lenient, &strict] {
-        assert_eq!(error(server, 1, &key, ("desk", "1.88.1")).await, "");
-    }
+    assert_eq!(error(1, &key, ("desk", "1.88.1")).await, "");
+    let wanted = Settings { minimum_release: Release::parse("1.90"), ..Settings::default() };
+    let setting = Setting::MinimumRelease;
+    server.cluster.ok(change_setting(setting.key(), Some(wanted.get(setting)))).await;
+    assert_eq!(error(1, &key, ("desk", "1.88.1")).await, "");
     let text = "Tailscale 1.88.1 is too old for this network: update it to 1.90.0 or newer";
-    assert_eq!(error(&strict, 2, &key, ("Laptop", "1.88.1-t0a")).await, text);
-    assert_eq!(error(&strict, 3, "", ("phone", "1.88.1")).await, text);
+    assert_eq!(error(2, &key, ("Laptop", "1.88.1-t0a")).await, text);
+    assert_eq!(error(3, "", ("phone", "1.88.1")).await, text);
     let listed = "laptop (1.88.1, from 192.0.2.1), phone (1.88.1, from 192.0.2.1, unauthenticated)";
-    assert!(warnings(&lenient).await.contains(listed));
-    assert_eq!(error(&strict, 2, &key, ("Laptop", "1.90.0")).await, "");
-    assert_eq!(error(&strict, 4, &key, ("other", "0.3.0")).await, "");
-    assert!(!warnings(&lenient).await.contains("laptop"));
+    assert!(warnings(&server).await.contains(listed));
+    assert_eq!(error(2, &key, ("Laptop", "1.90.0")).await, "");
+    assert_eq!(error(4, &key, ("other", "0.3.0")).await, "");
+    assert!(!warnings(&server).await.contains("laptop"));
 }
 
 #[tokio::test]

@@ -142,7 +142,6 @@ async fn logout_expires_a_node_and_deletes_an_ephemeral_one() {
 #[tokio::test]
 async fn a_logout_counts_as_a_change_by_a_user() {
     let server = TestServer::start().await;
-    server.cluster.finalize_upgrade().await.unwrap();
     let key = server.create_key(server.create_user("ann").await, |_| {}).await;
     let client = TestClient::new(1);
     let session = client.dial(&server).await;

@@ -42,10 +42,9 @@ async fn a_report_to_a_replica_that_is_behind_is_not_lost() {
 }
 
 #[tokio::test]
-async fn from_level_5_a_report_needs_no_barrier_and_only_its_node_can_send_it() {
+async fn a_report_needs_no_barrier_and_only_its_node_can_send_it() {
     let (server, key) = server_with_key().await;
     let _other = server.sibling().await;
-    server.cluster.finalize_upgrade().await.unwrap();
     let (client, session) = join(&server, &key, 1).await;
     let (_, of_stranger) = join(&server, &key, 2).await;
     server.log.set_behind(1);

@@ -173,7 +173,7 @@ codes! {
         "remove the characters; `policy get` shows where they are";
     /// A policy from 0.1.0 has the e-mail address of a user in another case.
     PolicyEmailCase = "policy_email_case", Warning,
-        "review the warnings from `policy get`, finalize the upgrade, and set the policy again";
+        "review the warnings from `policy get`, and set the policy again";
     /// The policy in force exceeds a limit for new policies.
     PolicyOverBudget = "policy_over_budget", Warning, "make the named rule smaller";
     /// Netmaps lack rules or sources, because they would exceed a hard limit.

@@ -3,11 +3,14 @@
 
 mod dns;
 mod dns_settings;
-mod features;
+
+use std::time::Duration;
+
+use hydrascale_state::settings::Setting;
+use hydrascale_state::{Settings, State};
 
 pub use self::dns::{CHALLENGE_PREFIX, DnsConfig, ExtraRecord, rust_client_takes_resolver};
 pub use self::dns_settings::DnsSettings;
-pub use self::features::FeatureConfig;
 
 /// Configuration of netmaps; equal on all replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,8 +20,9 @@ pub struct NetmapConfig {
     pub tailnet_name: String,
     /// DNS configuration, including the base domain of the node names.
     pub dns: DnsConfig,
-    /// Features that are announced to clients.
-    pub features: FeatureConfig,
+    /// True if keys expire with the ID token of their login, so that clients would warn about that
+    /// all the time. It changes the default of `node.expiry_warning`.
+    pub has_short_logins: bool,
     /// True if clients reach the control plane at the public address of each replica, on the port
     /// of `server_url`; only then do they get a dial plan (`tailcfg.MapResponse.ControlDialPlan`).
     /// False behind a load balancer that listens on another port than the replicas.
@@ -27,4 +31,15 @@ pub struct NetmapConfig {
     pub lists_replicas: bool,
     /// True if the replicas serve `server_url` only while they have a certificate by ACME.
     pub needs_acme: bool,
+}
+
+impl NetmapConfig {
+    /// Returns the settings in effect.
+    pub fn settings(&self, state: &State) -> Settings {
+        let mut settings = state.settings().cloned().unwrap_or_default();
+        if self.has_short_logins && state.setting_source(Setting::ExpiryWarning).is_none() {
+            settings.expiry_warning = Duration::ZERO;
+        }
+        settings
+    }
 }

@@ -200,7 +200,7 @@ fn viewer_fields(
         control_time: Some(clock),
         tka_info: state.lock().info(),
         debug: Some(Debug {
-            disable_log_tail: !config.features.settings(state).logtail,
+            disable_log_tail: !config.settings(state).logtail,
             ..Debug::default()
         }),
         // Always present, to replace the plan with which another replica has sent the client away.

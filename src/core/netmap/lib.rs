@@ -33,7 +33,7 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use hydrascale_netmap_config::{FeatureConfig, NetmapConfig};
+pub use hydrascale_netmap_config::NetmapConfig;
 
 pub use self::connectors::Connectors;
 pub use self::delta::{Audience, Delta, DeltaFrames, Group};

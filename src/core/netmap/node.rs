@@ -202,7 +202,7 @@ const LONG_EXPIRED: Timestamp = Timestamp::from_unix_ms(123_000);
 
 /// Returns the capabilities of every node, without the capabilities that the policy adds.
 fn capabilities(config: &NetmapConfig, state: &State) -> CapMap {
-    let settings = config.features.settings(state);
+    let settings = config.settings(state);
     let none = Vec::<Value>::new;
     let mut map = CapMap::from([
         (STORE_NETMAP.to_owned(), none()),

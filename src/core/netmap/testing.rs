@@ -14,7 +14,6 @@ use hydrascale_types::tailcfg::{self, MapResponse};
 use hydrascale_types::{NodeId, Timestamp};
 
 use super::{Delta, DeltaFrames, DeltaPlan, Encoding, FullMapBuilder, NetmapConfig, NetmapInput};
-use crate::FeatureConfig;
 use crate::dns::DnsConfig;
 
 /// Returns the frame with the full map of a viewer.
@@ -69,7 +68,6 @@ pub fn config() -> NetmapConfig {
             extra_records_in_state: true,
             ..DnsConfig::default()
         },
-        features: FeatureConfig { taildrop: true, ..FeatureConfig::default() },
         ..NetmapConfig::default()
     }
 }

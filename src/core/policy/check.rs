@@ -356,7 +356,7 @@ fn name_warning(users: &PolicyUsers, at: Position, token: &str) -> Option<Policy
     if let Some(user) = users.pending_match(token) {
         let message = format!(
             "{token:?} does not match {:?} yet, because the case differs; to give that user its \
-             access, set the policy again after the upgrade to 0.2.0 is finalized",
+             access, set the policy again",
             user.email
         );
         return Some(PolicyError { at, message });

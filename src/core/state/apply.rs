@@ -10,6 +10,8 @@
 
 mod batch;
 pub(crate) mod commands;
+mod migration;
+mod old_rules;
 pub(crate) mod precondition;
 pub(crate) mod result;
 pub(crate) mod txn;
@@ -30,7 +32,6 @@ pub use self::txn::ApplyContext;
 use hydrascale_types::{NodeKey, Timestamp};
 
 use self::txn::Txn;
-use self::work::Work;
 use super::{Change, RunningTime, State};
 use crate::reason;
 
@@ -91,7 +92,7 @@ impl State {
         txn.elect_primaries(self);
         txn.queue_events(self, "");
         // A backlog of deadlines must not keep the command from running.
-        txn.work = Work::new(ctx.level);
+        txn.work.restart(1);
         let result = match &command.op {
             Some(Op::Batch(batch)) => outcome::Result::Batch(txn.batch(&batch.commands)),
             Some(op) => txn.run(op, 0),
@@ -103,10 +104,9 @@ impl State {
     }
 
     /// Returns the refusal that the command would get now, so that a command that would be refused
-    /// costs no log entry. Commands applied in the meantime can change the result. Refusals that
-    /// need a higher feature level than the lowest are not found.
+    /// costs no log entry. Commands applied in the meantime can change the result.
     pub fn would_refuse(&self, op: &Op, now: Timestamp) -> Option<Refusal> {
-        let ctx = ApplyContext { index: 0, now, level: FEATURE_LEVELS.min };
+        let ctx = ApplyContext { index: 0, now, level: FEATURE_LEVELS.max };
         let mut txn = Txn::new(self.clone(), &ctx);
         txn.process_deadlines();
         match txn.run(op, 0) {
@@ -198,6 +198,16 @@ impl Txn<'_> {
         }
         self.finish_pending_target(op);
         self.call_metered(op)
+    }
+
+    /// Calls the handler of an operation, without any checks. This is the only place where the effect
+    /// of a command depends on the feature level.
+    pub(crate) fn call_handler(&mut self, op: &Op) -> OpResult {
+        if self.level < FEATURE_LEVELS.max {
+            self.call_old_handler(op)
+        } else {
+            self.call_current_handler(op)
+        }
     }
 
     /// Continues the changes to pending nodes. Every command processes the deadlines that are due.

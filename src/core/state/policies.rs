@@ -5,7 +5,6 @@ pub(crate) mod apply;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1;
 use hydrascale_types::Timestamp;
 
@@ -28,7 +27,7 @@ pub struct PolicyVersion {
     pub comment: String,
     /// Version to which this one is a rollback; 0 stands for no policy.
     pub restores: Option<u64>,
-    /// True if e-mail addresses match in any ASCII case. A policy from before `LEVEL_0_2` needs the
+    /// True if e-mail addresses match in any ASCII case. A policy from version 0.1.0 needs the
     /// exact spelling, so that an upgrade gives no user more access.
     pub ignores_email_case: bool,
 }
@@ -40,10 +39,10 @@ impl crate::State {
     }
 
     /// Returns a copy in which to validate the next policy: it matches e-mail addresses as a policy
-    /// will that is set at the feature level `level`, or as a rollback to the version `restores`.
+    /// will that is set now, or as a rollback to the version `restores`.
     #[must_use]
-    pub fn for_next_policy(&self, level: Option<u32>, restores: Option<u64>) -> Self {
-        let ignores_email_case = level >= Some(LEVEL_0_2) && !self.restores_exact_emails(restores);
+    pub fn for_next_policy(&self, restores: Option<u64>) -> Self {
+        let ignores_email_case = !self.restores_exact_emails(restores);
         let mut copy = self.clone();
         if ignores_email_case != self.ignores_email_case() {
             let current = self.policy().map(Arc::as_ref).cloned().unwrap_or_default();

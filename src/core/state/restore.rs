@@ -86,8 +86,7 @@ impl State {
         undelete: &Undelete,
         now: Timestamp,
     ) -> (Vec<RowWrite>, RestoreReport) {
-        let ctx = without_budget(now);
-        let mut txn = Txn::new(self.clone(), &ctx);
+        let mut txn = Txn::outside_log(self.clone(), now);
         txn.continue_pending_nodes();
         if let Some(entry) = first.additional_tailnets().get(self.id()) {
             txn.state.point_to(first, entry);
@@ -124,8 +123,7 @@ impl State {
         if self.awaits_restore() {
             older.skip_lost_ids(now.unix_ms().abs_diff(changed_at.unix_ms()));
         }
-        let ctx = without_budget(now);
-        let mut txn = Txn::new(self.clone(), &ctx);
+        let mut txn = Txn::outside_log(self.clone(), now);
         txn.is_foreign = is_foreign;
         let plan = Merge::new(&older, self, undelete, now).run(&mut txn, Target::Live);
         for (quota, name, _) in QUOTAS {
@@ -160,9 +158,4 @@ impl State {
 /// Returns true if a command was refused because a restore has staged too many bytes.
 pub fn is_restore_too_large(refusal: &Refusal) -> bool {
     refusal.reason == "restore_too_large"
-}
-
-/// Returns a context for work outside the log. The lowest feature level has no work budget.
-const fn without_budget(now: Timestamp) -> ApplyContext {
-    ApplyContext { index: 0, now, level: FEATURE_LEVELS.min }
 }

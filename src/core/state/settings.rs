@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{SavedSetting, SettingValue};
 
-pub use self::definition::{Definition, Limit, SetBy};
+pub use self::definition::{Definition, Limit, SetBy, Storage};
 pub(crate) use self::file::level_of_file;
 pub use self::file::{FileSettings, level_of_key};
 pub use self::kind::Kind;
@@ -53,7 +53,7 @@ impl State {
 
     /// Returns the operator's limit on what the tailnet's administrators may set, if there is one.
     pub fn setting_limit(&self, setting: Setting) -> Option<u64> {
-        // Since 0.1.0, Terraform and the console can replace the key expiry of the file.
+        // Terraform and the console can replace the key expiry of the file.
         let file_is_limit =
             setting.definition().limit != Limit::Free && setting != Setting::NodeExpiry;
         let from_file =
@@ -121,10 +121,7 @@ impl State {
             .filter(|limit| !setting.definition().limit.allows(value, *limit))
     }
 
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "only 0.1.0's settings have their own field"
-    )]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "only these settings have their own field")]
     fn api_value(&self, setting: Setting) -> Option<u64> {
         match setting {
             Setting::AutoUpdate => self.overrides.auto_update.map(u64::from),

@@ -57,6 +57,19 @@ pub struct Tailnet {
 }
 
 impl Tailnet {
+    /// Changes the stored rows of a table, to get a state that only an earlier version wrote.
+    pub fn edit_rows<M: prost::Message + Default>(&mut self, table: &str, edit: impl Fn(&mut M)) {
+        let rows = self.state.rows().map(|mut row| {
+            if crate::table_name(&row.key) == Some(table) {
+                let mut message = M::decode(&*row.value).unwrap();
+                edit(&mut message);
+                row.value = message.encode_to_vec().into();
+            }
+            row
+        });
+        self.state = State::load(Vec::from_iter(rows)).unwrap();
+    }
+
     /// Returns the description of a tailnet without users.
     pub fn builder() -> Builder {
         Builder::new()

@@ -77,6 +77,26 @@ impl Tailnets {
         Ok(applied)
     }
 
+    /// Converts the rows of all tailnets from the previous feature level, as [`State::migrate`] does.
+    pub fn migrate(&mut self, now: Timestamp) -> Applied {
+        let own = Arc::make_mut(&mut self.first).migrate(now);
+        let mut applied = Applied { writes: own.writes, ..Applied::default() };
+        applied.changes.first = own.change;
+        for id in Vec::from_iter(self.additional.keys().copied()) {
+            let (Some(state), Some(entry)) =
+                (self.additional.get(&id), self.first.additional_tailnets().get(id))
+            else {
+                continue;
+            };
+            let mut state = State::clone(state);
+            state.point_to(&self.first, entry);
+            let own = state.migrate(now);
+            applied.add(id, own.writes, own.change);
+            self.set(id, Some(state));
+        }
+        applied
+    }
+
     fn apply_to_additional(
         &mut self,
         ctx: &ApplyContext,
@@ -148,7 +168,7 @@ impl Tailnets {
         applied: &mut Applied,
     ) {
         let Some(entry) = self.first.additional_tailnets().get(id) else {
-            let deletions = self.start_removal(id, ctx.level, followers);
+            let deletions = self.start_removal(id, followers);
             applied.add(id, deletions, Change::default());
             return self.set(id, None);
         };

@@ -2,7 +2,7 @@
 //! that names one deletes more of its rows.
 
 use bytes::Bytes;
-use hydrascale_machine::{LEVEL_0_2, Row, RowWrite};
+use hydrascale_machine::{Row, RowWrite};
 use hydrascale_state::State;
 use hydrascale_types::TailnetId;
 
@@ -32,16 +32,8 @@ impl PartialEq for Remains {
 impl Tailnets {
     /// Returns the first deletions for a tailnet that has lost its entry. If the log entry has other
     /// `followers`, ticks delete all rows.
-    pub(super) fn start_removal(
-        &mut self,
-        id: TailnetId,
-        level: u32,
-        followers: usize,
-    ) -> Vec<RowWrite> {
+    pub(super) fn start_removal(&mut self, id: TailnetId, followers: usize) -> Vec<RowWrite> {
         let Some(state) = self.additional.get(&id) else { return Vec::new() };
-        if level < LEVEL_0_2 {
-            return state.rows().map(|row| RowWrite::Delete(row.key)).collect();
-        }
         let remains = Remains(Box::new(State::clone(state)));
         if followers > 1 {
             self.removed.insert(id, remains);

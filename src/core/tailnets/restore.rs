@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hydrascale_machine::{LEVEL_0_2, RowWrite};
+use hydrascale_machine::{FEATURE_LEVELS, RowWrite};
 use hydrascale_proto::state::v1::{Command, RecreateTailnet, Refusal, TailnetEntry, outcome};
 use hydrascale_state::{
     ApplyContext, Locator, RestorePlan, RestoreReport, State, Undelete, tailnet_not_found,
@@ -71,7 +71,7 @@ impl Tailnets {
         let id = backup.id();
         let mut all = self.clone();
         if let Some(op) = self.recreation_of(backup) {
-            let ctx = ApplyContext { index: 0, now, level: LEVEL_0_2 };
+            let ctx = ApplyContext { index: 0, now, level: FEATURE_LEVELS.max };
             if let Ok(applied) = all.apply(&ctx, TailnetId::FIRST, &Command { op: Some(op.into()) })
                 && let Some(outcome::Result::Refusal(refusal)) = applied.outcome.result
             {

@@ -29,7 +29,7 @@ impl Cluster {
         let first = Tailnet::builder().user("ann").nodes(1).build();
         let tailnets = first.state.into();
         let now = first.now;
-        let mut cluster = Self { tailnets, now, level: 1 };
+        let mut cluster = Self { tailnets, now, level: hydrascale_machine::FEATURE_LEVELS.max };
         cluster.ok(FIRST, create("acme", "acme.example.com"));
         cluster
     }
@@ -227,21 +227,19 @@ fn a_session_does_not_outlast_the_rules_that_admitted_it() {
 
 #[test]
 fn a_tailnet_has_its_own_record_of_new_sign_in_rules() {
-    for (level, expected) in [(1, vec![]), (hydrascale_machine::LEVEL_0_2, vec!["one.test"])] {
-        let mut cluster = Cluster { level, ..Cluster::new() };
-        let provider = v1::TailnetProvider {
-            name: "corp".to_owned(),
-            allowed_domains: vec!["one.test".to_owned()],
-            ..Default::default()
-        };
-        for put_provider in [Some(provider.clone()), Some(provider), None] {
-            cluster.update(v1::UpdateTailnet { put_provider, ..Default::default() });
-        }
-        let log = cluster.tailnets.get(ACME).unwrap().audit_log();
-        let changes = log.after(0).flat_map(|record| &record.changes);
-        let domains = changes.filter(|change| change.field == "allowed domains of corp");
-        assert_eq!(Vec::from_iter(domains.map(|change| change.after.as_str())), expected);
+    let mut cluster = Cluster::new();
+    let provider = v1::TailnetProvider {
+        name: "corp".to_owned(),
+        allowed_domains: vec!["one.test".to_owned()],
+        ..Default::default()
+    };
+    for put_provider in [Some(provider.clone()), Some(provider), None] {
+        cluster.update(v1::UpdateTailnet { put_provider, ..Default::default() });
     }
+    let log = cluster.tailnets.get(ACME).unwrap().audit_log();
+    let changes = log.after(0).flat_map(|record| &record.changes);
+    let domains = changes.filter(|change| change.field == "allowed domains of corp");
+    assert_eq!(Vec::from_iter(domains.map(|change| change.after.as_str())), ["one.test"]);
 }
 
 #[test]
@@ -294,7 +292,7 @@ fn a_deletion_can_be_undone_for_seven_days() {
 #[test]
 fn a_clock_jump_does_not_remove_a_deleted_tailnet() {
     for days_before in [0, 3] {
-        let mut cluster = Cluster { level: hydrascale_machine::LEVEL_0_2, ..Cluster::new() };
+        let mut cluster = Cluster::new();
         cluster.ok(FIRST, v1::DeleteTailnet { id: ACME.0, force: false });
         cluster.run_for(days_before * DAY_MS);
         cluster.pass(730 * DAY_MS);
@@ -308,7 +306,7 @@ fn a_clock_jump_does_not_remove_a_deleted_tailnet() {
 #[test]
 fn no_tailnet_takes_a_name_of_a_deleted_one_until_it_is_released() {
     for force in [true, false] {
-        let mut cluster = Cluster { level: hydrascale_machine::LEVEL_0_2, ..Cluster::new() };
+        let mut cluster = Cluster::new();
         cluster.update(v1::UpdateTailnet { name: Some("emca".to_owned()), ..Default::default() });
         let id = cluster.ok(FIRST, create("other", "other.test"));
         cluster.ok(FIRST, v1::DeleteTailnet { id: ACME.0, force });
@@ -353,7 +351,7 @@ fn a_tailnet_without_nodes_has_no_deadline_and_no_work() {
 
 #[test]
 fn ephemeral_nodes_of_an_additional_tailnet_outlast_the_outage_of_their_replica() {
-    let mut cluster = Cluster { level: hydrascale_machine::LEVEL_0_2, ..Cluster::new() };
+    let mut cluster = Cluster::new();
     cluster.ok(FIRST, op::replica_up(7, 1));
     let user_id = cluster.ok(ACME, op::create_user("bob"));
     let auth_id = format!("hskey-authreq-{:024}", 1);

@@ -21,7 +21,7 @@ pub(super) struct Grant {
     pub(super) session: Option<String>,
     pub(super) needs_id_token: bool,
     pub(super) needs_user_info: bool,
-    /// `None` for a token from before `LEVEL_0_2`, which only its own tailnet uses.
+    /// `None` for a token that version 0.1.0 stored, which only its own tailnet uses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) version: Option<Version>,
 }

@@ -12,7 +12,6 @@ use hydrascale_cluster::Cluster;
 use hydrascale_config::ProviderConfig;
 use hydrascale_proto::state::v1::refresh_user::Answer;
 use hydrascale_proto::state::v1::{RefreshDenial, RefreshUser};
-use hydrascale_raft::LEVEL_0_2;
 use hydrascale_state::{State, User, provider_id};
 use hydrascale_types::TailnetId;
 use tokio::sync::{Mutex, OwnedMutexGuard};
@@ -72,10 +71,6 @@ impl Sso {
     /// Makes the token of a sign-in the newest one of its account. The provider may have dropped the
     /// previous token, even if the sign-in is a test, or is refused or cancelled later.
     pub(super) async fn share_issued(&self, config: &ProviderConfig, grant: &mut Grant) {
-        // A leader of version 0.1.0 would rotate one copy, and invalidate the others.
-        if self.cluster.status().feature_level < Some(LEVEL_0_2) {
-            return;
-        }
         let copies = self.copies(config, &grant.account(config));
         let issued_at_ms = copies
             .iter()

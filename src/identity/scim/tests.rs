@@ -175,7 +175,6 @@ impl Api {
         let config = Config::from_text(&environment, &path, CONFIG).unwrap();
         let start = Timestamp::from_unix_ms(1_750_000_000_000);
         let (cluster, control) = Tailnet::builder().at(start).start().await;
-        cluster.finalize_upgrade().await.unwrap();
         let lagging = control.join_lagging(ReplicaId(2)).await.unwrap();
         let routers = [&cluster, &lagging].map(|replica| {
             let providers = super::Providers::new(&config.oidc).into();

@@ -426,10 +426,8 @@ fn log_policy_error(input: &NetmapInput) {
     }
 }
 
-/// Evaluates the service state of this replica regularly and publishes its changes. Without a
-/// leader it also passes on the paths in uncommitted commands.
+/// Evaluates the service state of this replica regularly and publishes its changes.
 async fn watch_cluster(cluster: Cluster, service: watch::Sender<ServiceState>) {
-    let mut updates = Vec::new();
     loop {
         let outage = cluster.outage();
         let state = ServiceState::of(outage.as_ref(), cluster.is_drained());
@@ -437,13 +435,6 @@ async fn watch_cluster(cluster: Cluster, service: watch::Sender<ServiceState>) {
         if before != state {
             service.send_replace(state);
             state.log();
-        }
-        if outage.is_some() || !updates.is_empty() {
-            let pending = cluster.pending_reports();
-            if pending != updates {
-                cluster.paths().show_updates(&pending);
-                updates = pending;
-            }
         }
         next_tick(SERVICE_CHECK_INTERVAL).await;
     }

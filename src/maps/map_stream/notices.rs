@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use hydrascale_netmap::{FeatureConfig, FunnelProblem, NetmapInput};
+use hydrascale_netmap::{FunnelProblem, NetmapConfig, NetmapInput};
 use hydrascale_types::tailcfg::{DisplayMessage, DisplayMessageAction, MapResponse, Severity};
 use hydrascale_types::{NodeId, Release, Timestamp};
 
@@ -48,14 +48,14 @@ impl Notices {
     /// Returns the messages for a node whose client runs `release`, and the time at which the
     /// warning about its key begins, if that is later than `now`.
     pub(super) fn of(
-        features: &FeatureConfig,
+        config: &NetmapConfig,
         input: &NetmapInput,
         node: NodeId,
         release: Option<Release>,
         now: Timestamp,
     ) -> (Self, Option<Timestamp>) {
         let state = &input.state;
-        let settings = features.settings(state);
+        let settings = config.settings(state);
         let account = AccountNotice::of(state, node);
         let above =
             |wanted: Option<Release>| wanted.filter(|_| release.is_some() && release < wanted);

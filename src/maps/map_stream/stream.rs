@@ -291,7 +291,7 @@ impl MapStream {
         self.has_funnel = node.is_some_and(|node| node.hostinfo.ingress_enabled);
         let request = &self.request;
         (self.notices, self.warn_at) =
-            Notices::of(&config.features, input, request.node_id, request.release, now);
+            Notices::of(config, input, request.node_id, request.release, now);
     }
 
     /// Returns the frames of a delta, and true if the client does not store their packet filter;

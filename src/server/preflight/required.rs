@@ -4,7 +4,7 @@ use hydrascale_config::Config;
 use hydrascale_doctor::{ConfigCheck, check_collisions};
 use hydrascale_findings::FindingCode;
 use hydrascale_net::clock::now;
-use hydrascale_raft::{KeyId, sealed_under};
+use hydrascale_raft::{FEATURE_LEVELS, KeyId, StartError, sealed_under};
 use hydrascale_relay::derp::RelayPrivateKey;
 use hydrascale_runtime::chain;
 
@@ -32,10 +32,15 @@ pub(super) fn check(next: &NextStart, found: &mut Preflight) {
     if let Some(Err(error)) = next.state.as_ref().map(|state| check_base_domain(config, state)) {
         found.fail(error);
     }
-    if let Some(level) = next.requirements.feature_level
-        && level > config.cluster.feature_level_max
-    {
-        found.fail(StartProblem::FeatureLevel(level));
+    match next.requirements.feature_level {
+        Some(level) if level > config.cluster.feature_level_max => {
+            found.fail(StartProblem::FeatureLevel(level));
+        }
+        Some(level) if level < FEATURE_LEVELS.min => {
+            let path = config.cluster.data_dir.clone();
+            found.fail(BootError::from(StartError::Unconverted { path, level }));
+        }
+        Some(_) | None => {}
     }
 }
 

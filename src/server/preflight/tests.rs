@@ -38,7 +38,6 @@ async fn an_overwritten_sealing_key_raises_an_alarm_until_it_is_restored() {
     let noise_key = MachinePrivateKey::from_bytes([7; 32]);
     let sealed = seal_noise_key(&SealingKeys::read(&path).unwrap(), &noise_key).unwrap();
     let (cluster, _control) = Tailnet::builder().noise_key(sealed).start().await;
-    cluster.finalize_upgrade().await.unwrap();
     let config = host.configure("  sealing_key_file: sealing.key");
     let mut tasks = JoinSet::new();
     let (queue, metrics) = monitor::spawn(config.into(), &cluster, &mut tasks);
@@ -106,7 +105,6 @@ async fn a_certificate_file_is_reported_before_and_after_it_expires() {
         let host = Host::new();
         let expiry_s = host.write_certificate(days);
         let (cluster, _control) = Tailnet::builder().start().await;
-        cluster.finalize_upgrade().await.unwrap();
         let mut tasks = JoinSet::new();
         let (_queue, metrics) = monitor::spawn(host.configure(TLS).into(), &cluster, &mut tasks);
         assert_eq!(wait_for_alarms(&cluster, 1).await[0].code, code);

@@ -62,7 +62,6 @@ impl Snapshot {
 impl World {
     pub(super) async fn start(seed: u64) -> Self {
         let mut replica = Replica::start(seed, Generator::steady(seed)).await;
-        replica.cluster.finalize_upgrade().await.expect("the only replica is up to date");
         spawn_route_approval(replica.cluster.clone(), &mut replica.tasks);
         let mut world =
             Self { replica, report: Report { seed, ..Report::default() }, observed: None };
@@ -175,7 +174,6 @@ impl World {
                     leader: ReplicaId(1),
                     now: cluster.now(),
                     running_time: &state.running_time(),
-                    level: Some(FEATURE_LEVELS.max),
                 });
                 for op in due {
                     drop(cluster.propose(op).await);

@@ -11,7 +11,9 @@ use crate::log::codec::{self, LogId};
 use crate::log::engine::rocks::RocksEngine;
 use crate::log::engine::{Damage, Engine, KeyRange, Read, Table, WriteBatch};
 use crate::log::load::Position;
-use crate::log::snapshot::SnapshotFile;
+use crate::log::log_store::log_behind;
+use crate::log::machine_store::initial_level;
+use crate::log::snapshot::{SnapshotFile, SnapshotReader, SnapshotStore, build_snapshot};
 use crate::log::{meta, records};
 
 /// Checks the format, the feature level and the completeness of the database in `path` before it is
@@ -106,6 +108,34 @@ pub(super) fn log(engine: &dyn Engine, snapshot: Option<&SnapshotFile>) -> Resul
         Found::Complete { last } => last,
     };
     check_reach(engine, snapshot, last.max(purged.map_or(0, |id| id.index())))
+}
+
+/// Replaces the applied log by a new snapshot if the log or the snapshot is from before the cluster
+/// reached one of `levels`. A new replica would receive them, and could not apply them.
+pub(super) fn drop_unsupported_history(
+    engine: &dyn Engine,
+    snapshots: &SnapshotStore,
+    levels: Levels,
+) -> Result<(), OpenError> {
+    let mut first_level = None;
+    if meta::log_id(engine, meta::LAST_PURGED)?.is_none() {
+        let mut initial =
+            log_behind(engine, None).map(|entry| entry.map(|one| initial_level(&one)));
+        first_level = initial.find_map(Result::transpose).transpose()?;
+    }
+    let snapshot = snapshots.current().map(|file| SnapshotReader::open(file.path())).transpose()?;
+    let snapshot_level = snapshot.map(|reader| reader.header().level);
+    if first_level.into_iter().chain(snapshot_level).all(|level| level >= levels.min) {
+        return Ok(());
+    }
+    let file = build_snapshot(snapshots, &*engine.view())?;
+    if let Some(end) = file.meta().last_log_id {
+        purge(engine, end)?;
+        delete_before(engine, end.index().saturating_add(1))?;
+        engine.sync()?;
+        tracing::info!(raft.index = end.index(), "log of an earlier feature level purged");
+    }
+    Ok(())
 }
 
 /// Result of a scan of all log rows.

@@ -8,7 +8,6 @@ use openraft::async_runtime::watch::WatchReceiver;
 
 use super::Core;
 use super::elections::ElectionPause;
-use crate::LEVEL_0_2;
 use crate::health::{Cooldown, Lag, Outage, Progress, Report, Scope, Step, View};
 use crate::timing::{is_within, millis, now};
 
@@ -107,8 +106,6 @@ impl Core {
 
     /// Returns the report of this replica without its fault.
     fn measurements(&self) -> Report {
-        // Below this level nothing else moves a distant leader, so it must count as slow.
-        let is_leader_placed = self.records.load().level() >= LEVEL_0_2;
         let last_log_index = self.raft.metrics().borrow_watched().last_log_index;
         let patience = self.timing.patience();
         let link_patience = self.link_patience();
@@ -123,7 +120,7 @@ impl Core {
             declines: self.disk.prevents_leading() || self.records.load().must_not_vote(self.id()),
             in_cooldown: health.cooldown.lasts(now()),
             preferred_zone: self.leader_preferences.lock().zone.clone(),
-            distances: if is_leader_placed { self.probes.distances() } else { BTreeMap::new() },
+            distances: self.probes.distances(),
             sync: health.disk.expected(),
             usual_sync: health.disk.usual(),
             links: health.links.iter().map(|(id, step)| (*id, link(step))).collect(),

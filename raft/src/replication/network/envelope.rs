@@ -163,7 +163,7 @@ impl Refusal {
     }
 
     /// Returns true if the status is [`Self::OtherStart`], which follows the callee's check of its
-    /// own history. Version 0.1.0 sends no code for it, so the text must not change.
+    /// own history. Version 0.2.0 also recognizes it by its text, which therefore must not change.
     pub(crate) fn is_other_start(status: &Status) -> bool {
         code_of(status) == Some(CODE_MISMATCH) && status.message() == Self::OtherStart.to_string()
     }

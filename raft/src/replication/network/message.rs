@@ -94,16 +94,12 @@ pub(crate) fn vote_request_to_proto(request: &VoteRequest<TypeConfig>) -> pb::Vo
     }
 }
 
-/// Version 0.1.0 does not name the leader that started a transfer, so its transfer is attributed to
-/// the leader that this replica follows: the one in `own_vote`.
 pub(crate) fn vote_request_from_proto(
     request: pb::VoteRequest,
-    own_vote: Vote,
 ) -> Result<VoteRequest<TypeConfig>, CodecError> {
     let vote = required_vote(request.vote, "vote_request.vote")?;
     let mut parsed = VoteRequest::new(vote, request.last_log_id.map(log_id_from_proto));
-    let leader = request.transfer_from.map_or(own_vote, vote_from_proto);
-    parsed.leadership_transfer_from = request.leadership_transfer.then_some(leader);
+    parsed.leadership_transfer_from = request.transfer_from.map(vote_from_proto);
     Ok(parsed)
 }
 
@@ -221,7 +217,7 @@ mod tests {
             }
             let _ = pb::AppendReply::decode(bytes.as_slice()).map(append_reply_from_proto);
             let _ = pb::VoteRequest::decode(bytes.as_slice())
-                .map(|request| vote_request_from_proto(request, Vote::new(1, 1)));
+                .map(vote_request_from_proto);
             let _ = pb::VoteReply::decode(bytes.as_slice()).map(vote_reply_from_proto);
             let _ = pb::TransferLeaderRequest::decode(bytes.as_slice()).map(transfer_from_proto);
             let _ = pb::TransferLeaderReply::decode(bytes.as_slice()).map(transfer_reply_from_proto);
@@ -246,15 +242,12 @@ mod tests {
     }
 
     #[test]
-    fn a_delayed_transfer_is_not_attributed_to_the_current_leader() {
-        let (former, current) = (Vote::new_committed(1, 1), Vote::new_committed(2, 2));
+    fn a_transfer_names_the_leader_that_started_it() {
+        let former = Vote::new_committed(1, 1);
         let mut request = VoteRequest::new(Vote::new(2, 3), None);
         request.leadership_transfer_from = Some(former);
         let sent = vote_request_to_proto(&request);
-        let leader =
-            |sent| vote_request_from_proto(sent, current).unwrap().leadership_transfer_from;
-        assert_eq!(leader(sent), Some(former));
-        assert_eq!(leader(pb::VoteRequest { transfer_from: None, ..sent }), Some(current));
+        assert_eq!(vote_request_from_proto(sent).unwrap().leadership_transfer_from, Some(former));
     }
 
     #[test]

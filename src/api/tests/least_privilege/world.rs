@@ -194,7 +194,6 @@ impl World {
 /// Creates the objects that come from clients, replicas and the identity provider.
 async fn tailnet() -> TestTailnet {
     let mut tailnet = TestTailnet::new().await;
-    tailnet.cluster.finalize_upgrade().await.unwrap();
     tailnet.oidc = Config::from_text(&Environment::default(), Path::new("c"), CONFIG).unwrap().oidc;
     tailnet.node("ann", "laptop", &[]).await;
     tailnet.node("bob", "builder", &["tag:ci"]).await;

@@ -70,7 +70,6 @@ async fn the_approver_sees_what_a_group_opens_but_the_requester_does_not() {
 #[tokio::test]
 async fn only_an_approver_can_approve_a_shorter_time() {
     let (tailnet, [ann, bob, carol]) = with_group().await;
-    tailnet.cluster.finalize_upgrade().await.unwrap();
     ask(&tailnet, &ann, "group:prod").await;
     for (key, expected) in [(&carol, 404), (&ann, 403), (&bob, 200)] {
         let body = json!({"durationMs": 9000});
@@ -122,7 +121,6 @@ async fn foreign_groups_and_requests_get_the_answers_for_absent_ones() {
 async fn offboarding_an_approver_lists_his_approvals() {
     for (decision, expected) in [("revoke", "ended"), ("handOver", "active")] {
         let (tailnet, [ann, bob, _]) = with_group().await;
-        tailnet.cluster.finalize_upgrade().await.unwrap();
         ask(&tailnet, &ann, "group:prod").await;
         assert_eq!(status(&tailnet, &bob, "POST /access/request/1/approve").await, 200);
         let listed = tailnet.ok("GET", "/user/2/offboard", json!({})).await.to_string();

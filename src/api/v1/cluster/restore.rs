@@ -7,6 +7,7 @@ use hydrascale_api_types::restore::RestoreSummary;
 use hydrascale_cluster::backup::SavedState;
 use hydrascale_cluster::secrets::encryption::decrypt;
 use hydrascale_cluster::unseal_noise_key;
+use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_state::{RestorePlan, State, Undelete};
 use hydrascale_webhooks::Field;
 
@@ -57,6 +58,9 @@ fn prepare(call: &Call, bytes: &[u8], name: &str, undelete: &Undelete) -> ApiRes
         ApiError::not_found(format!("the backup has no tailnet {name:.64}; use another backup"))
     })?;
     let mut backup = Box::new(State::clone(found));
+    if call.status().feature_level > Some(saved.level.max(FEATURE_LEVELS.min)) {
+        backup.migrate(call.now());
+    }
     let is_removed = live.get(backup.id()).is_none_or(|tailnet| tailnet.awaits_restore());
     let has_lost_secrets = is_removed && !can_decrypt(call, live.first(), &backup)?;
     if has_lost_secrets {

@@ -7,7 +7,6 @@ use hydrascale_api_types::oidc::{NewProvider, ProviderTest, TestedProvider};
 use hydrascale_api_types::{Empty, NoBody};
 use hydrascale_config::{ClientSecret, ProviderConfig};
 use hydrascale_identity::oidc::{StoredProviderError, TestId, open_provider, seal_provider};
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{
     LinkUsers, SetStoredProvider, StoredProviderRow, SyncUser, UserLink,
 };
@@ -24,11 +23,6 @@ const OVERRIDDEN: &str = "the configuration file overrides the stored provider: 
                           provider on each replica and reload, or run `oidc remove`";
 
 pub(super) async fn test(call: Call, _: Path<0>, body: NewProvider) -> ApiResult<ProviderTest> {
-    if call.status().feature_level < Some(LEVEL_0_2) {
-        let detail = "the upgrade to 0.2.0 is not finalized: finish it, or set oidc.issuer in the \
-                      configuration file";
-        return Err(ApiError::new(ErrorKind::Conflict, detail));
-    }
     let settings = body.settings.to_string();
     let config = ProviderConfig::from_stored(&settings, "")
         .map_err(|errors| ApiError::bad_request(errors.to_string().replace('\n', "; ")))?;

@@ -31,7 +31,7 @@ pub(super) async fn preview(call: Call, _: Path<0>, body: PolicyRequest) -> ApiR
     run_blocking(move || {
         let outcome = Outcome::of(&call, &copy);
         let [gained, lost] = outcome.comparison.cited();
-        Preview { gained, lost, warnings, dry_run: Some(outcome.describe(&call, Value::Null)) }
+        Preview { gained, lost, warnings, dry_run: outcome.describe(&call, Value::Null) }
     })
     .await
 }

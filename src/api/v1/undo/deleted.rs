@@ -11,8 +11,8 @@ use hydrascale_api_types::{IdText, NoBody};
 use hydrascale_state::{Node, State};
 use hydrascale_types::{NodeId, Timestamp, UserId};
 
+use super::revert;
 use super::selection::Selection;
-use super::{require_journal, revert};
 use crate::blocking::run_blocking;
 use crate::body::parse_id;
 use crate::call::Call;
@@ -24,7 +24,6 @@ pub(super) async fn list_nodes(
     _: Path<0>,
     _: NoBody,
 ) -> ApiResult<DeletedNodesResponse> {
-    require_journal(&call)?;
     let state = call.state();
     let only = call.params()?.id("id")?;
     let list = move || {
@@ -49,7 +48,6 @@ pub(super) async fn list_users(
     _: Path<0>,
     _: NoBody,
 ) -> ApiResult<DeletedUsersResponse> {
-    require_journal(&call)?;
     let state = call.state();
     let list = move || {
         let users = state.deleted_users().map(|deleted| DeletedUser {

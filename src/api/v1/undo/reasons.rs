@@ -114,9 +114,7 @@ fn reason_for_deletion(state: &State, target: &str) -> &'static str {
             "the node was restored and deleted again: use `nodes restore`"
         }
         Some(id) if state.is_stolen(id) => "the node was reported as lost or stolen",
-        Some(_) | None => {
-            "the node was ephemeral or revoked, or was deleted too long ago or before the upgrade to 0.2.0 was complete"
-        }
+        Some(_) | None => "the node was ephemeral or revoked, or was deleted too long ago ",
     }
 }
 

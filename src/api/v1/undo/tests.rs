@@ -235,20 +235,6 @@ async fn an_incomplete_or_unknown_selection_is_refused() {
 }
 
 #[tokio::test]
-async fn during_an_upgrade_the_error_names_the_feature_level() {
-    let tailnet = TestTailnet::new().await;
-    expect_error(&tailnet, "/undo", json!({"record": "1"}), 400, "needs feature level 5").await;
-}
-
-#[tokio::test]
-async fn a_stolen_node_is_deleted_during_an_upgrade() {
-    let mut tailnet = TestTailnet::new().await;
-    tailnet.node("ann", "laptop", &[]).await;
-    tailnet.ok("DELETE", "/node/1/stolen", json!({})).await;
-    assert_eq!(tailnet.cluster.state().node_count(), 0);
-}
-
-#[tokio::test]
 async fn an_actor_includes_the_keys_that_it_created_even_if_they_are_deleted() {
     let tailnet = tailnet().await;
     let key = local_key(&tailnet, json!(["all"])).await;

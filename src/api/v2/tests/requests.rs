@@ -13,7 +13,6 @@ pub(super) struct Api(pub(super) TestTailnet);
 impl Api {
     pub(super) async fn new() -> Self {
         let mut tailnet = TestTailnet::new().await;
-        tailnet.cluster.finalize_upgrade().await.unwrap();
         tailnet.node("alice", "Laptop", &[]).await;
         tailnet.node("bob", "server", &["tag:a", "tag:b"]).await;
         Self(tailnet)

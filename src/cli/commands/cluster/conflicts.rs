@@ -30,8 +30,7 @@ pub(super) async fn keep(
     }
     let done = format!(
         "Cluster {id} is kept. Check with `cluster status` in a few seconds whether the other \
-         clusters have stopped serving. One that runs version 0.1.0 ignores this choice: stop its \
-         replicas"
+         clusters have stopped serving"
     );
     let body = KeepCluster { cluster_id: Some(id) };
     context.api()?.send(KEEP_CLUSTER.call([]), &body).await?;

@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::table::{Cell, Table, or_empty};
 
 pub(super) async fn status(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let report = follow::status(context).await?.with_legacy_warnings();
+    let report = follow::status(context).await?;
     let table = member_table(&report).render(context.out.table_style());
     let mut text = format!("{}\n{table}", headline(&report));
     text.push_str(&keys::sealing_line(&report));

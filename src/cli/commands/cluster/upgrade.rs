@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::bail;
 use clap::{Args, Subcommand};
-use hydrascale_admin::{LEVEL_0_2, Levels};
+use hydrascale_admin::{FEATURE_LEVELS, Levels};
 use hydrascale_api_types::cluster::{
     ClusterReport, FINALIZE_UPGRADE, GET_CLUSTER_STATUS, LOCK_RESTART, UpgradeStatus,
 };
@@ -79,12 +79,6 @@ async fn check(args: CheckArgs, context: &mut Context<'_, '_>) -> anyhow::Result
     };
     let upgrade =
         wait_until_safe(context, member.as_ref().map(|member| member.id), args.wait).await?;
-    if upgrade.preflight_warnings.is_none() {
-        context.out.note(
-            "warning: the server's version has no preflight check; run the new version's \
-             `configtest` on the host before you restart it",
-        );
-    }
     for warning in upgrade.preflight_warnings.iter().flatten() {
         context.out.note(&format!("warning: {warning}"));
     }
@@ -118,6 +112,12 @@ async fn wait_until_safe(
         });
         obstacles(report).filter(|_| !is_out_of_service)
     };
+    // No amount of waiting resolves this, and the server does not know this program's levels.
+    let mut upgrade = status(context).await?.upgrade;
+    if let Some(obstacle) = unfinished_upgrade(&upgrade) {
+        upgrade.waits_for.push(obstacle);
+        return Ok(UpgradeStatus { safe: false, ..upgrade });
+    }
     let mut printed: Option<String> = None;
     loop {
         // The status is cheap, so the replicas read their files only after it allows the restart.
@@ -169,13 +169,20 @@ async fn lock(
     }
 }
 
+/// Returns the reason if this version cannot run in the cluster, because its level is too low.
+fn unfinished_upgrade(upgrade: &UpgradeStatus) -> Option<String> {
+    let level = upgrade.feature_level.filter(|level| *level < FEATURE_LEVELS.min)?;
+    Some(format!(
+        "the cluster has feature level {level}, and this version needs {}; run version 0.2.0 on all \
+         replicas, then run `hydrascale cluster upgrade finalize`",
+        FEATURE_LEVELS.min
+    ))
+}
+
 /// Fails if waiting for the lock is pointless.
 fn check_lock_exists(report: &ClusterReport, id: ReplicaId) -> anyhow::Result<()> {
-    if report.status.feature_level.is_some_and(|level| level < LEVEL_0_2) {
-        bail!(
-            "there is no restart lock until the upgrade from 0.1.0 is finished; restart the \
-             replicas one at a time, and run `cluster upgrade check` before each"
-        );
+    if let Some(obstacle) = unfinished_upgrade(&report.upgrade) {
+        bail!(obstacle);
     }
     let voters: Vec<_> =
         report.status.members.iter().filter(|member| member.status.voter).collect();

@@ -35,12 +35,7 @@ pub(super) async fn preview(policy: String, context: &mut Context<'_, '_>) -> an
     let body = PolicyRequest { policy, ..PolicyRequest::default() };
     let api = evaluating_client(context)?;
     let preview = api.send(PREVIEW_POLICY.call([]), &body).await?;
-    let text = match &preview.dry_run {
-        Some(dry_run) => effects::render(dry_run),
-        None => {
-            effects::unknown("the replica has version 0.1.0; -o json lists the changes of access")
-        }
-    };
+    let text = effects::render(&preview.dry_run);
     context.warn(&preview.warnings);
     context.out.result(&text, &preview)
 }

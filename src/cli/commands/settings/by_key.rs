@@ -21,11 +21,7 @@ struct AllSettings {
 }
 
 pub(super) async fn list(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let SettingList { settings } = match context.api()?.call(LIST_SETTINGS.call([])).await {
-        // A replica of version 0.1.0 lacks the route. Any other refusal is repeated there.
-        Err(ClientError::Refused(_)) => return super::show(context).await,
-        result => result?,
-    };
+    let SettingList { settings } = context.api()?.call(LIST_SETTINGS.call([])).await?;
     let v2 = context.api()?.call(GET_SETTINGS.call([&OWN_TAILNET])).await?;
     let text = table(&settings).render(context.out.table_style());
     context.out.result(&text, &AllSettings { v2, settings })

@@ -126,22 +126,6 @@ pub(crate) fn only_id(kind: &str, text: &str, found: &[u64]) -> anyhow::Result<u
     }
 }
 
-/// Returns true if all deletions are permanent, because the upgrade to 0.2.0 is not complete.
-pub(crate) async fn is_unsupported(api: &ApiClient) -> bool {
-    // The filter keeps the response short.
-    let result = api.call(LIST_DELETED_NODES.call([]).query("id", 1)).await;
-    matches!(result, Err(ClientError::Refused(text))
-        if text.contains("needs feature level") || text.contains("no such API route"))
-}
-
-/// Warns a person at a terminal if a node could not be restored after its deletion.
-pub(crate) async fn warn_if_unsupported(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    if context.shows_preview() && is_unsupported(context.api()?).await {
-        context.out.hint("Until the upgrade to 0.2.0 is complete, a deletion is permanent.");
-    }
-    Ok(())
-}
-
 /// Returns the word that selects an object in a command, where a number is always an ID.
 fn argument(id: u64, name: &str) -> String {
     if name.parse::<u64>().is_ok() { id.to_string() } else { name.to_owned() }

@@ -73,13 +73,6 @@ fn of_two_copies_a_fresh_one_yields_but_not_to_a_drill() {
 }
 
 #[test]
-fn only_a_fresh_copy_yields_to_an_origin_of_version_0_1() {
-    let old = Introduction { standing: None, changed_at_ms: None, ..origin(0, 30) };
-    assert_eq!(yielding(&old, &copy_of(&old, "copy", RECOVERY, 5)), "copy");
-    assert_eq!(yielding(&old, &copy_of(&old, "copy", RECOVERY, 25)), "");
-}
-
-#[test]
 fn a_copy_without_a_quorum_delays_only_the_start_of_its_origin() {
     let mut copy = copy_of(&origin(5, 0), "copy", RECOVERY, 25);
     copy.has_quorum = false;
@@ -106,7 +99,6 @@ prop_compose! {
         changed_at_ms in prop::option::of(1..10_i64),
         running_since_ms in prop::option::of(1..10_i64),
         choice in prop::option::of(any_choice()),
-        is_old in prop::bool::weighted(0.1),
         has_nodes in any::<bool>(),
         now_ms in 10..2 * STARTING_MS,
         voters in 1..3_u32,
@@ -114,7 +106,7 @@ prop_compose! {
         Introduction {
             cluster_id: id.to_owned(),
             origins: origins.into_iter().map(str::to_owned).collect(),
-            standing: (!is_old).then(|| Standing { choice, ..Standing::default() }),
+            standing: Some(Standing { choice, ..Standing::default() }),
             has_quorum: true,
             now_ms,
             forks,

@@ -1,6 +1,7 @@
 //! Restores beside a newer state that has another feature level, other keys or another history.
 
 use hydrascale_proto::state::v1;
+use hydrascale_raft::FEATURE_LEVELS;
 
 use super::*;
 
@@ -48,14 +49,17 @@ async fn rows_of_a_higher_feature_level_are_not_restored_at_the_level_of_the_bac
     let dir = TempDir::new().unwrap();
     fs::write(path(&dir, "first"), include_bytes!("../testdata/releases/0.1.0/backup")).unwrap();
     assert_eq!(restore(&dir, "first", "upgraded", &[]).0, 0);
-    assert_eq!(read(&dir, "upgraded").level, 4);
+    assert_eq!(read(&dir, "upgraded").level, FEATURE_LEVELS.min);
     change(&dir, "upgraded", vec![op::create_user("eve")]).await;
 
     for (newer, target) in [("upgraded", "a"), ("upgraded.backup", "b")] {
         let (code, text) =
             restore(&dir, "first", target, &["--revocations-from", &path(&dir, newer)]);
         assert_eq!(code, 0, "{text}");
-        assert_eq!(read(&dir, target).level, 5);
+        let restored = read(&dir, target);
+        assert_eq!(restored.level, FEATURE_LEVELS.max);
+        let mut tailnets = (*restored.tailnets).clone();
+        assert_eq!(tailnets.migrate(restored.changed_at()).writes, [], "already migrated");
     }
 }
 

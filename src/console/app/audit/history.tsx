@@ -11,8 +11,7 @@ const SHOWN_MAX = '8';
 /** `target` is the object as records name it, such as `node 7`, `group:ops` or `svc:web`. Needs no check of the scope. */
 export function History({ target }: { target: string }) {
   if (!can('logs:configuration:read')) return null;
-  // Version 0.1.0 ignores `object`, and would list all records.
-  const page = read<AuditPage>(`/v1/audit?${new URLSearchParams({ object: target, target, limit: SHOWN_MAX })}`);
+  const page = read<AuditPage>(`/v1/audit?${new URLSearchParams({ object: target, limit: SHOWN_MAX })}`);
   function show({ records }: AuditPage) {
     if (records.length === 0) return <p class="empty">The audit log has no record of this.</p>;
     return (

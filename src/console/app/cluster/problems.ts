@@ -43,15 +43,11 @@ export function problemsOf(status: ClusterStatus): Problem[] {
       remedy: { label: 'Finalize', request: 'POST /v1/cluster/upgrade/finalize' },
     });
   }
-  const findings = findingsOf(status).filter((finding) => !isAboutDeadReplica(status, finding));
+  const findings = status.findings.filter((finding) => !isAboutDeadReplica(status, finding));
   problems.push(...findings.map(problemOfFinding));
   return problems.sort((a, b) => Number(b.isSevere) - Number(a.isSevere));
 }
 
-/** During an upgrade, the status can come from version 0.1.0, which sends only lines of text. */
-const findingsOf = ({ findings, warnings }: ClusterStatus): Finding[] =>
-  findings ??
-  warnings.map((problem) => ({ code: 'unclassified', severity: 'warning', subject: 'cluster', problem, remedy: '' }));
 
 /** Returns true for a finding that follows from replicas that do not answer, which have their own problems. */
 function isAboutDeadReplica({ members }: ClusterStatus, { code, replicas }: Finding) {

@@ -22,9 +22,7 @@ export interface Check {
 async function check(text: string): Promise<Check> {
   try {
     const checked = await call<CheckPolicyResponse>('POST /v1/policy/check', { body: { policy: text } });
-    // Version 0.1.0 sends only lines of text.
-    const warnings = checked.diagnostics ?? checked.warnings?.map((message) => ({ line: 0, column: 0, message })) ?? [];
-    const found = warnings.map((warning) => ({ ...warning, isError: false }));
+    const found = (checked.diagnostics ?? []).map((warning) => ({ ...warning, isError: false }));
     return { text, isValid: true, found, unmatched: checked.unmatched };
   } catch (thrown) {
     const { location, status, message } = asError(thrown);

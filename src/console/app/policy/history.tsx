@@ -82,4 +82,4 @@ async function compare(version: number, current: Stored) {
 
 /** A dry run would need the right to change the policy. */
 const previewAsReader = async (policy: string) =>
-  (await call<{ dryRun?: DryRun }>('POST /v1/policy/preview', { body: { policy } })).dryRun;
+  (await call<{ dryRun: DryRun }>('POST /v1/policy/preview', { body: { policy } })).dryRun;

@@ -1,7 +1,7 @@
 // Effect of a policy before it is saved: its differences in text and in access.
 
 import { asError } from '../api';
-import { type DryRun, TOO_OLD, isInconclusive } from '../dry_run';
+import { type DryRun, isInconclusive } from '../dry_run';
 import { Effects, UnknownEffects } from '../effects';
 import { type DialogProps, type Values, openLater } from '../form';
 import { machineName } from '../machines/list';
@@ -15,7 +15,7 @@ const NAMES_MAX = 6;
 interface ReviewProps extends Pick<DialogProps, 'title' | 'fields' | 'submit'> {
   before: string;
   after: string | Promise<string>;
-  preview: (policy: string) => Promise<DryRun | undefined>;
+  preview: (policy: string) => Promise<DryRun>;
   save?: (values: Values, shown?: DryRun) => Promise<unknown>;
 }
 
@@ -25,7 +25,7 @@ export const openReview = ({ title, ...props }: ReviewProps) => openLater(title,
 async function review({ before, after, preview, save, ...dialog }: Omit<ReviewProps, 'title'>) {
   let difference;
   let shown: DryRun | undefined;
-  let reason = TOO_OLD;
+  let reason = '';
   try {
     const policy = await after;
     difference = [<h3>Text</h3>, <Diff before={before} after={policy} />];

@@ -147,10 +147,7 @@ fn shared_parts(both: [NodeContext<'_>; 2]) -> Vec<Part> {
     let all = [
         ("relays", differs(both, |side| side.input.derp_map())),
         ("Tailnet Lock", differs(both, |side| side.input.state.lock().info())),
-        (
-            "client logs",
-            differs(both, |side| side.config.features.settings(&side.input.state).logtail),
-        ),
+        ("client logs", differs(both, |side| side.config.settings(&side.input.state).logtail)),
         ("dial plan", differs(both, |side| dial_plan(&side.input.state, side.config))),
     ];
     all.into_iter()

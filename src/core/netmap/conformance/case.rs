@@ -85,8 +85,8 @@ impl Case {
     pub(super) fn tailnet(&self) -> Netmaps {
         let mut net = Netmaps::of(Tailnet::new());
         BASE_DOMAIN.clone_into(&mut net.config.dns.base_domain);
-        net.config.features.auto_update =
-            self.input.tailnet["settings"]["devices_auto_updates_on"] == true;
+        let updates = self.input.tailnet["settings"]["devices_auto_updates_on"] == true;
+        net.ok(op::change_setting("auto_update.enabled", Some(updates.into())));
         net.start_replica(1);
         let mut users = BTreeMap::new();
         for User { name, email } in &self.topology.users {

@@ -8,17 +8,15 @@ use crate::testing::{Netmaps, frames_for, full_map};
 use crate::{DeltaFrames, Encoding};
 
 #[test]
-fn client_settings_come_from_the_state_or_else_from_the_own_file() {
+fn client_settings_come_from_the_state() {
     let mut net = Netmaps::new();
     let id = net.join(1, 11, "alice").unwrap();
-    net.config.features.logtail = true;
-    net.config.features.auto_update = true;
     for (key, text) in [
         ("taildrop.enabled", "cap/file-sharing"),
         ("auto_update.enabled", r#""default-auto-update":[true]"#),
         ("logtail.enabled", r#""Debug":{}"#),
     ] {
-        for (value, is_on) in [(Some(0), false), (None, true)] {
+        for (value, is_on) in [(Some(0), false), (Some(1), true)] {
             net.ok(change_setting(key, value));
             net.take_delta();
             let map = serde_json::to_string(&full_map(

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use hydrascale_proto::state::v1::{Command, CreateUser, DestroyUser, SetPolicy, SyncUser};
-use hydrascale_state::ApplyContext;
+use hydrascale_proto::state::v1::{CreateUser, DestroyUser, PolicyRow, SetPolicy, SyncUser};
 use hydrascale_state::testing::{Tailnet, auth_key, done_id, op};
 use hydrascale_types::{NodeId, UserId};
 
@@ -72,7 +71,6 @@ fn the_rules_of_a_deleted_user_do_not_pass_to_another_spelling() {
 #[test]
 fn a_policy_from_before_the_upgrade_keeps_its_meaning_until_it_is_set_again() {
     let mut net = tailnet("Max@Example.org");
-    assert!(check(POLICY, &net.state.for_next_policy(Some(4), None)).is_err());
     set_before_upgrade(&mut net);
     let old = Arc::new(Engine::of(&net.state));
     assert!(!has_access(&old));
@@ -80,7 +78,7 @@ fn a_policy_from_before_the_upgrade_keeps_its_meaning_until_it_is_set_again() {
     let warnings = ParsedPolicy::of(&net.state, None).warnings().to_string();
     assert!(warnings.contains("set the policy again"), "{warnings}");
 
-    check(POLICY, &net.state.for_next_policy(Some(5), None)).unwrap();
+    check(POLICY, &net.state.for_next_policy(None)).unwrap();
     let set_again = net.ok(op::set_policy(POLICY));
     let new = old.follow(&net.state, &set_again.change);
     assert!(has_access(&new) && pending_email_matches(&net.state).is_empty());
@@ -105,9 +103,8 @@ fn log_in(net: &mut Tailnet, subject: &str, email: &str) -> u64 {
 }
 
 fn set_before_upgrade(net: &mut Tailnet) {
-    net.index += 1;
-    let ctx = ApplyContext { index: net.index, now: net.now, level: 4 };
-    net.state.apply(&ctx, &Command { op: Some(op::set_policy(POLICY)) }).unwrap();
+    net.set_policy(POLICY);
+    net.edit_rows("policies", |row: &mut PolicyRow| row.ignores_email_case = false);
 }
 
 fn has_access(engine: &Engine) -> bool {

@@ -24,7 +24,7 @@ impl Txn<'_> {
             }
             None => {
                 self.roll_back(savepoint);
-                self.work = Work::new(self.ctx.level);
+                self.work.restart(1);
                 self.run_separately(commands)
             }
         };

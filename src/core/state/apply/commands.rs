@@ -4,7 +4,7 @@
 
 mod columns;
 
-use hydrascale_machine::{FEATURE_LEVELS, LEVEL_0_2};
+use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::{self, command::Op};
 
 use self::columns::Queue::{Admin, Registration, Report, Revocation};
@@ -48,30 +48,30 @@ commands! {
     Audited => audited,      by(audited_level), Tailnet, Always, Unlimited, by(audited_queue), Own, by(audited_undo);
 
     // Time, audit log, alarms and imports
-    Tick        => tick,         MIN,             Tailnet, Always, Unlimited,      Admin, Own, No(SERVER);
-    ResetTime   => reset_time,   MIN,             Cluster, Ready,  Write(Secrets), Admin, Own, No(CLUSTER);
-    RecordAudit => record_audit, MIN,             Tailnet, Always, Unlimited,      Admin, Own, No(SERVER);
-    TrimAudit   => trim_audit,   by(trim_level),  Tailnet, Always, Unlimited,      Admin, Own, No(SERVER);
-    SetAlarm    => set_alarm,    by(alarm_level), Tailnet, Ready,  Unlimited,      Admin, Own, No(SERVER);
-    ImportRows  => import_rows,  MIN,             Tailnet, Always, Unlimited,      Admin, Own, No(BULK);
-    RecordRunningTime => record_running_time, LEVEL_0_2, Cluster, Ready, Unlimited, Admin, Own, No(CLUSTER);
+    Tick              => tick,                MIN, Tailnet, Always, Unlimited,      Admin, Own, No(SERVER);
+    ResetTime         => reset_time,          MIN, Cluster, Ready,  Write(Secrets), Admin, Own, No(CLUSTER);
+    RecordAudit       => record_audit,        MIN, Tailnet, Always, Unlimited,      Admin, Own, No(SERVER);
+    TrimAudit         => trim_audit,          MIN, Tailnet, Always, Unlimited,      Admin, Own, No(SERVER);
+    SetAlarm          => set_alarm,           MIN, Tailnet, Ready,  Unlimited,      Admin, Own, No(SERVER);
+    ImportRows        => import_rows,         MIN, Tailnet, Always, Unlimited,      Admin, Own, No(BULK);
+    RecordRunningTime => record_running_time, MIN, Cluster, Ready,  Unlimited,      Admin, Own, No(CLUSTER);
 
     // Tailnets
-    InitTailnet   => init_tailnet,   by(init_level), Cluster, Always, Unlimited,       Admin, Own, No(CLUSTER);
-    CreateTailnet => create_tailnet, by(create_tailnet_level), Cluster, Ready,  Write(Tailnets), Admin, Own, No(CLUSTER);
-    UpdateTailnet => update_tailnet, by(update_tailnet_level), Cluster, Ready,  Write(Tailnets), Admin, Own, No(CLUSTER);
-    DeleteTailnet => delete_tailnet, MIN, Cluster, Ready,  Write(Tailnets), Admin, Own, No(CLUSTER);
-    ReleaseTailnetName => release_tailnet_name, LEVEL_0_2, Cluster, Ready, Write(Tailnets), Admin, Own, No(CLUSTER);
+    InitTailnet        => init_tailnet,         by(init_level), Cluster, Always, Unlimited,       Admin, Own, No(CLUSTER);
+    CreateTailnet      => create_tailnet,       MIN,            Cluster, Ready,  Write(Tailnets), Admin, Own, No(CLUSTER);
+    UpdateTailnet      => update_tailnet,       MIN,            Cluster, Ready,  Write(Tailnets), Admin, Own, No(CLUSTER);
+    DeleteTailnet      => delete_tailnet,       MIN,            Cluster, Ready,  Write(Tailnets), Admin, Own, No(CLUSTER);
+    ReleaseTailnetName => release_tailnet_name, MIN,            Cluster, Ready,  Write(Tailnets), Admin, Own, No(CLUSTER);
 
     // Restore of one tailnet
-    RecreateTailnet => recreate_tailnet, LEVEL_0_2, Cluster, Ready, Unlimited, Admin, Own, No(CLUSTER);
-    StageRestore    => stage_restore,    LEVEL_0_2, Tailnet, Ready, Unlimited, Admin, Own, No(BULK);
-    CommitRestore   => commit_restore,   LEVEL_0_2, Tailnet, Ready, Unlimited, Admin, Own, No(BULK);
+    RecreateTailnet => recreate_tailnet, MIN, Cluster, Ready, Unlimited, Admin, Own, No(CLUSTER);
+    StageRestore    => stage_restore,    MIN, Tailnet, Ready, Unlimited, Admin, Own, No(BULK);
+    CommitRestore   => commit_restore,   MIN, Tailnet, Ready, Unlimited, Admin, Own, No(BULK);
 
     // Undo. Each reverted change needs the scope of its field.
-    Undo             => undo,               LEVEL_0_2, Tailnet, Ready, NoScope,             Admin,      Own, Yes;
-    DeleteStolenNode => delete_stolen_node, LEVEL_0_2, Tailnet, Ready, OwnNodesOr(Devices), Revocation, Own, No(REVOCATION);
-    TrimJournal      => trim_journal,       LEVEL_0_2, Tailnet, Ready, Unlimited,           Admin,      Own, No(SERVER);
+    Undo             => undo,               MIN, Tailnet, Ready, NoScope,             Admin,      Own, Yes;
+    DeleteStolenNode => delete_stolen_node, MIN, Tailnet, Ready, OwnNodesOr(Devices), Revocation, Own, No(REVOCATION);
+    TrimJournal      => trim_journal,       MIN, Tailnet, Ready, Unlimited,           Admin,      Own, No(SERVER);
 
     // Settings
     UpdateSettings    => update_settings,     by(update_level), Cluster, Ready, Unlimited,       Admin, Own, No(CLUSTER);
@@ -80,16 +80,16 @@ commands! {
     SetDeviceApproval => set_device_approval, MIN,              Tailnet, Ready, Write(Settings), Admin, Own, Yes;
 
     // Replicas and relays
-    ReplicaUp       => replica_up,        by(up_level), Cluster, Always, Unlimited,      Admin, Own, No(CLUSTER);
-    ReplicaDown     => replica_down,      MIN,          Cluster, Always, Unlimited,      Admin, Own, No(CLUSTER);
-    ReplicaStopping => replica_stopping,  MIN,          Cluster, Always, Unlimited,      Admin, Own, No(CLUSTER);
-    DrainReplica    => drain_replica,     MIN,          Cluster, Always, Write(Cluster), Admin, Own, No(CLUSTER);
-    LockRestart     => lock_restart,      LEVEL_0_2,    Cluster, Always, Write(Cluster), Admin, Own, No(CLUSTER);
-    RemoveReplica   => remove_replica,    MIN,          Cluster, Always, Unlimited,      Admin, Own, No(CLUSTER);
-    SetRelaySilent  => set_relay_silent,  MIN,          Cluster, Always, Unlimited,      Admin, Own, No(CLUSTER);
-    SetDerpSources  => set_derp_sources,  MIN,          Cluster, Always, Unlimited,      Admin, Own, No(CLUSTER);
-    RecordJoinToken => record_join_token, MIN,          Cluster, Ready,  Write(Secrets), Admin, Own, No(CLUSTER);
-    ResealNoiseKey  => reseal_noise_key,  MIN,          Cluster, Ready,  Unlimited,      Admin, Own, No(CLUSTER);
+    ReplicaUp       => replica_up,        MIN, Cluster, Always, Unlimited,      Admin, Own, No(CLUSTER);
+    ReplicaDown     => replica_down,      MIN, Cluster, Always, Unlimited,      Admin, Own, No(CLUSTER);
+    ReplicaStopping => replica_stopping,  MIN, Cluster, Always, Unlimited,      Admin, Own, No(CLUSTER);
+    DrainReplica    => drain_replica,     MIN, Cluster, Always, Write(Cluster), Admin, Own, No(CLUSTER);
+    LockRestart     => lock_restart,      MIN, Cluster, Always, Write(Cluster), Admin, Own, No(CLUSTER);
+    RemoveReplica   => remove_replica,    MIN, Cluster, Always, Unlimited,      Admin, Own, No(CLUSTER);
+    SetRelaySilent  => set_relay_silent,  MIN, Cluster, Always, Unlimited,      Admin, Own, No(CLUSTER);
+    SetDerpSources  => set_derp_sources,  MIN, Cluster, Always, Unlimited,      Admin, Own, No(CLUSTER);
+    RecordJoinToken => record_join_token, MIN, Cluster, Ready,  Write(Secrets), Admin, Own, No(CLUSTER);
+    ResealNoiseKey  => reseal_noise_key,  MIN, Cluster, Ready,  Unlimited,      Admin, Own, No(CLUSTER);
 
     // The cluster's certificate
     ConfigureAcme        => configure_acme,         MIN, Cluster, Ready,  Unlimited,      Admin, Own, No(CLUSTER);
@@ -98,56 +98,56 @@ commands! {
     RenewAcmeCertificate => renew_acme_certificate, MIN, Cluster, Ready,  Write(Cluster), Admin, Own, No(CLUSTER);
 
     // Users
-    CreateUser       => create_user,        MIN, Tailnet, Ready, Write(Users), Admin, Own, Yes;
-    RenameUser       => rename_user,        MIN, Tailnet, Ready, Write(Users), Admin, Own, Yes;
-    DestroyUser      => destroy_user,       MIN, Tailnet, Ready, Write(Users), Revocation, Own, Partly(CREDENTIAL);
-    SetUserRole      => set_user_role,      MIN, Tailnet, Ready, Write(Users), Admin, Own, Yes;
+    CreateUser       => create_user,        MIN, Tailnet, Ready, Write(Users), Admin,                Own, Yes;
+    RenameUser       => rename_user,        MIN, Tailnet, Ready, Write(Users), Admin,                Own, Yes;
+    DestroyUser      => destroy_user,       MIN, Tailnet, Ready, Write(Users), Revocation,           Own, Partly(CREDENTIAL);
+    SetUserRole      => set_user_role,      MIN, Tailnet, Ready, Write(Users), Admin,                Own, Yes;
     SetUserSuspended => set_user_suspended, MIN, Tailnet, Ready, Write(Users), by(suspension_queue), Own, No(REVOCATION);
-    DecideGrace      => decide_grace,       MIN, Tailnet, Ready, Write(Users), Admin, Own, No(REVOCATION);
+    DecideGrace      => decide_grace,       MIN, Tailnet, Ready, Write(Users), Admin,                Own, No(REVOCATION);
 
     // Off-boarding and links. A linked account's provider can give the user any role.
     OffboardUser => offboard_user, MIN, Tailnet, Ready, Needs(Rights::OFFBOARDING), Revocation, Own, No(REVOCATION);
-    LinkUsers    => link_users,    MIN, Tailnet, Ready, Needs(Rights::ALL),         Admin, Own, No(ACCOUNT);
+    LinkUsers    => link_users,    MIN, Tailnet, Ready, Needs(Rights::ALL),         Admin,      Own, No(ACCOUNT);
 
     // Single sign-on and SCIM
-    StartSignIn        => start_sign_in,        MIN, Tailnet, Open,  by(sign_in_right), Admin, Own, No(ACCOUNT);
-    FinishSignIn       => finish_sign_in,       MIN, Tailnet, Open,  Unlimited, Admin, Own, No(ACCOUNT);
-    SyncUser           => sync_user,            MIN, Tailnet, Ready, Unlimited, Admin, Own, No(ACCOUNT);
-    RefreshUser        => refresh_user,         MIN, Tailnet, Ready, Unlimited, Admin, Own, No(ACCOUNT);
-    RecordRefreshRound => record_refresh_round, MIN, Tailnet, Ready, Unlimited, Admin, Own, No(ACCOUNT);
-    PutScimUser        => put_scim_user,        MIN, Tailnet, Ready, Unlimited, by(scim_user_queue), Own, No(ACCOUNT);
-    PutScimGroup       => put_scim_group,       MIN, Tailnet, Ready, Unlimited, Admin, Own, No(ACCOUNT);
-    DeleteScimGroup    => delete_scim_group,    MIN, Tailnet, Ready, Unlimited, Revocation, Own, No(ACCOUNT);
+    StartSignIn        => start_sign_in,        MIN, Tailnet, Open,  by(sign_in_right), Admin,               Own, No(ACCOUNT);
+    FinishSignIn       => finish_sign_in,       MIN, Tailnet, Open,  Unlimited,         Admin,               Own, No(ACCOUNT);
+    SyncUser           => sync_user,            MIN, Tailnet, Ready, Unlimited,         Admin,               Own, No(ACCOUNT);
+    RefreshUser        => refresh_user,         MIN, Tailnet, Ready, Unlimited,         Admin,               Own, No(ACCOUNT);
+    RecordRefreshRound => record_refresh_round, MIN, Tailnet, Ready, Unlimited,         Admin,               Own, No(ACCOUNT);
+    PutScimUser        => put_scim_user,        MIN, Tailnet, Ready, Unlimited,         by(scim_user_queue), Own, No(ACCOUNT);
+    PutScimGroup       => put_scim_group,       MIN, Tailnet, Ready, Unlimited,         Admin,               Own, No(ACCOUNT);
+    DeleteScimGroup    => delete_scim_group,    MIN, Tailnet, Ready, Unlimited,         Revocation,          Own, No(ACCOUNT);
 
     // Whoever controls the identity provider can sign in as any user, in every tailnet.
-    SetStoredProvider => set_stored_provider, LEVEL_0_2, Cluster, Ready, Write(Secrets), Admin, Own, No(CREDENTIAL);
+    SetStoredProvider => set_stored_provider, MIN, Cluster, Ready, Write(Secrets), Admin, Own, No(CREDENTIAL);
 
     // Access requests. The group's declaration says who may request and who may decide.
-    PutRequestableGroup    => put_requestable_group,    MIN, Tailnet, Ready, Write(Policy), Admin, Own, Yes;
-    DeleteRequestableGroup => delete_requestable_group, MIN, Tailnet, Ready, Write(Policy), Revocation, Own, Partly(ACCESS);
-    RequestAccess          => request_access,           MIN, Tailnet, Ready, NoScope,       Admin, Own, No(ACCESS);
-    DecideAccess           => decide_access, by(access_level), Tailnet, Ready, NoScope,       by(access_queue), Own, No(ACCESS);
-    GrantAccess            => grant_access,             MIN, Tailnet, Ready, Write(Policy), Admin, Own, No(ACCESS);
+    PutRequestableGroup    => put_requestable_group,    MIN, Tailnet, Ready, Write(Policy), Admin,            Own, Yes;
+    DeleteRequestableGroup => delete_requestable_group, MIN, Tailnet, Ready, Write(Policy), Revocation,       Own, Partly(ACCESS);
+    RequestAccess          => request_access,           MIN, Tailnet, Ready, NoScope,       Admin,            Own, No(ACCESS);
+    DecideAccess           => decide_access,            MIN, Tailnet, Ready, NoScope,       by(access_queue), Own, No(ACCESS);
+    GrantAccess            => grant_access,             MIN, Tailnet, Ready, Write(Policy), Admin,            Own, No(ACCESS);
 
     // Credentials. The caller needs the scope of each credential that the command touches.
-    CreatePreAuthKey   => create_pre_auth_key,  MIN, Tailnet, Ready, NoScope, Admin, Own, No(CREDENTIAL);
+    CreatePreAuthKey   => create_pre_auth_key,  MIN, Tailnet, Ready, NoScope, Admin,      Own, No(CREDENTIAL);
     ExpirePreAuthKey   => expire_pre_auth_key,  MIN, Tailnet, Ready, NoScope, Revocation, Own, No(CREDENTIAL);
     DeletePreAuthKey   => delete_pre_auth_key,  MIN, Tailnet, Ready, NoScope, Revocation, Own, No(CREDENTIAL);
-    CreateApiKey       => create_api_key,       MIN, Tailnet, Ready, NoScope, Admin, Own, No(CREDENTIAL);
+    CreateApiKey       => create_api_key,       MIN, Tailnet, Ready, NoScope, Admin,      Own, No(CREDENTIAL);
     ExpireApiKey       => expire_api_key,       MIN, Tailnet, Ready, NoScope, Revocation, Own, No(CREDENTIAL);
     DeleteApiKey       => delete_api_key,       MIN, Tailnet, Ready, NoScope, Revocation, Own, No(CREDENTIAL);
-    CreateOauthClient  => create_oauth_client,  MIN, Tailnet, Ready, NoScope, Admin, Own, No(CREDENTIAL);
-    UpdateOauthClient  => update_oauth_client,  MIN, Tailnet, Ready, NoScope, Admin, Own, No(CREDENTIAL);
+    CreateOauthClient  => create_oauth_client,  MIN, Tailnet, Ready, NoScope, Admin,      Own, No(CREDENTIAL);
+    UpdateOauthClient  => update_oauth_client,  MIN, Tailnet, Ready, NoScope, Admin,      Own, No(CREDENTIAL);
     DeleteOauthClient  => delete_oauth_client,  MIN, Tailnet, Ready, NoScope, Revocation, Own, No(CREDENTIAL);
-    RotateClientSecret => rotate_client_secret, MIN, Tailnet, Ready, NoScope, Admin, Own, No(CREDENTIAL);
-    RedeemSignInLink   => redeem_sign_in_link,  MIN, Tailnet, Ready, NoScope, Admin, Own, No(CREDENTIAL);
-    ConfirmSecret      => confirm_secret,       MIN, Tailnet, Ready, NoScope, Admin, Own, No(CREDENTIAL);
+    RotateClientSecret => rotate_client_secret, MIN, Tailnet, Ready, NoScope, Admin,      Own, No(CREDENTIAL);
+    RedeemSignInLink   => redeem_sign_in_link,  MIN, Tailnet, Ready, NoScope, Admin,      Own, No(CREDENTIAL);
+    ConfirmSecret      => confirm_secret,       MIN, Tailnet, Ready, NoScope, Admin,      Own, No(CREDENTIAL);
     RevokeStolen       => revoke_stolen,        MIN, Tailnet, Ready, NoScope, Revocation, Own, No(REVOCATION);
 
     // Authentication and tokens
     RecordApiKeyUses => record_api_key_uses, MIN, Tailnet, Ready, Unlimited,      Admin, Own, No(CREDENTIAL);
     SetSecretHash    => set_secret_hash,     MIN, Tailnet, Ready, Unlimited,      Admin, Own, No(CREDENTIAL);
-    CreateOauthToken => create_oauth_token,  by(token_level), Tailnet, Open, Unlimited, Admin, Own, No(CREDENTIAL);
+    CreateOauthToken => create_oauth_token,  MIN, Tailnet, Open,  Unlimited,      Admin, Own, No(CREDENTIAL);
     StartCliLogin    => start_cli_login,     MIN, Tailnet, Ready, Unlimited,      Admin, Own, No(CREDENTIAL);
     DecideCliLogin   => decide_cli_login,    MIN, Tailnet, Ready, Unlimited,      Admin, Own, No(CREDENTIAL);
     RedeemCliLogin   => redeem_cli_login,    MIN, Tailnet, Open,  Unlimited,      Admin, Own, No(CREDENTIAL);
@@ -156,43 +156,43 @@ commands! {
 
     // Node logins
     RegisterNode => register_node, MIN, Tailnet, Open,  Unlimited,      Registration, Shared, No(LOGIN);
-    StartLogin   => start_login,   by(login_level), Tailnet, Open, Write(Devices), Registration, Own, No(LOGIN);
-    ApproveLogin => approve_login, MIN, Tailnet, Ready, Write(Devices), Admin,        Own, No(LOGIN);
-    RejectLogin  => reject_login,  MIN, Tailnet, Ready, Write(Devices), Admin,        Own, No(LOGIN);
-    LogoutNode   => logout_node,   MIN, Tailnet, Ready, Unlimited,      Admin,        Own, No(LOGIN);
+    StartLogin   => start_login,   MIN, Tailnet, Open,  Write(Devices), Registration, Own,    No(LOGIN);
+    ApproveLogin => approve_login, MIN, Tailnet, Ready, Write(Devices), Admin,        Own,    No(LOGIN);
+    RejectLogin  => reject_login,  MIN, Tailnet, Ready, Write(Devices), Admin,        Own,    No(LOGIN);
+    LogoutNode   => logout_node,   MIN, Tailnet, Ready, Unlimited,      Admin,        Own,    No(LOGIN);
 
     // Client reports
     UpdateNode          => update_node,           MIN, Tailnet, Ready, Unlimited, Report, Shared, No(CLIENT);
-    StorePaths          => store_paths,           LEVEL_0_2, Tailnet, Ready, Unlimited, Report, Shared, No(CLIENT);
+    StorePaths          => store_paths,           MIN, Tailnet, Ready, Unlimited, Report, Shared, No(CLIENT);
     OpenMapStream       => open_map_stream,       MIN, Tailnet, Ready, Unlimited, Report, Shared, No(CLIENT);
     CloseMapStream      => close_map_stream,      MIN, Tailnet, Ready, Unlimited, Report, Shared, No(CLIENT);
-    RecordRefusedClient => record_refused_client, MIN, Tailnet, Ready, Unlimited, Admin,  Own, No(CLIENT);
+    RecordRefusedClient => record_refused_client, MIN, Tailnet, Ready, Unlimited, Admin,  Own,    No(CLIENT);
 
     // Nodes
-    DeleteNode        => delete_node,         MIN, Tailnet, Ready, OwnNodesOr(Devices),  Revocation, Own, Yes;
-    RenameNode        => rename_node,         MIN, Tailnet, Ready, OwnNodesOr(Devices),  Admin, Own, Yes;
+    DeleteNode        => delete_node,         MIN, Tailnet, Ready, OwnNodesOr(Devices),  Revocation,       Own, Yes;
+    RenameNode        => rename_node,         MIN, Tailnet, Ready, OwnNodesOr(Devices),  Admin,            Own, Yes;
     SetNodeExpiry     => set_node_expiry,     MIN, Tailnet, Ready, OwnNodesOr(Devices),  by(expiry_queue), Own, Partly(REVOCATION);
-    SetNodeTags       => set_node_tags,       MIN, Tailnet, Ready, Write(Devices),       Admin, Own, Yes;
-    SetNodeAttributes => set_node_attributes, MIN, Tailnet, Ready, by(attributes_right), Admin, Own, by(attributes_undo);
-    SetNodeIpv4       => set_node_ipv4,       MIN, Tailnet, Ready, Write(Devices),       Admin, Own, Yes;
-    MoveNode          => move_node,           MIN, Tailnet, Ready, Write(Devices),       Admin, Own, Yes;
+    SetNodeTags       => set_node_tags,       MIN, Tailnet, Ready, Write(Devices),       Admin,            Own, Yes;
+    SetNodeAttributes => set_node_attributes, MIN, Tailnet, Ready, by(attributes_right), Admin,            Own, by(attributes_undo);
+    SetNodeIpv4       => set_node_ipv4,       MIN, Tailnet, Ready, Write(Devices),       Admin,            Own, Yes;
+    MoveNode          => move_node,           MIN, Tailnet, Ready, Write(Devices),       Admin,            Own, Yes;
 
     // Device approval and node maintenance
-    ApproveNode        => approve_node,         MIN, Tailnet, Ready, Write(Devices), Admin, Own, Yes;
+    ApproveNode        => approve_node,         MIN, Tailnet, Ready, Write(Devices), Admin,      Own, Yes;
     RevokeNodeApproval => revoke_node_approval, MIN, Tailnet, Ready, Write(Devices), Revocation, Own, Yes;
-    BackfillAddresses  => backfill_addresses,   MIN, Tailnet, Ready, Write(Devices), Admin, Own, No(BULK);
-    PruneNodes         => prune_nodes,          MIN, Tailnet, Ready, Write(Devices), Admin, Own, by(prune_undo);
-    ObserveNodes       => observe_nodes,        MIN, Tailnet, Ready, Unlimited,      Admin, Own, No(SERVER);
-    ReuseNames         => reuse_names,          MIN, Tailnet, Ready, Unlimited,      Admin, Own, FollowUp;
+    BackfillAddresses  => backfill_addresses,   MIN, Tailnet, Ready, Write(Devices), Admin,      Own, No(BULK);
+    PruneNodes         => prune_nodes,          MIN, Tailnet, Ready, Write(Devices), Admin,      Own, by(prune_undo);
+    ObserveNodes       => observe_nodes,        MIN, Tailnet, Ready, Unlimited,      Admin,      Own, No(SERVER);
+    ReuseNames         => reuse_names,          MIN, Tailnet, Ready, Unlimited,      Admin,      Own, FollowUp;
 
     // Routes
     SetApprovedRoutes => set_approved_routes, MIN, Tailnet, Ready, Write(Routes), Admin, Own, Yes;
-    ApproveRoutes     => approve_routes,      by(approval_level), Tailnet, Ready, Unlimited,     Admin, Own, FollowUp;
+    ApproveRoutes     => approve_routes,      MIN, Tailnet, Ready, Unlimited,     Admin, Own, FollowUp;
     SetLearnedRoutes  => set_learned_routes,  MIN, Tailnet, Ready, Unlimited,     Admin, Own, No(SERVER);
     SetRouterHealth   => set_router_health,   MIN, Tailnet, Ready, Unlimited,     Admin, Own, No(SERVER);
 
     // Policy and reserved names
-    SetPolicy           => set_policy,            by(policy_level), Tailnet, Ready, Write(Policy), Admin, Own, Yes;
+    SetPolicy           => set_policy,            MIN, Tailnet, Ready, Write(Policy), Admin, Own, Yes;
     SetPolicyReferences => set_policy_references, MIN, Tailnet, Ready, Unlimited,     Admin, Own, No(SERVER);
     ReserveNames        => reserve_names,         MIN, Tailnet, Ready, Unlimited,     Admin, Own, No(SERVER);
     ReleaseName         => release_name,          MIN, Tailnet, Ready, Write(Policy), Admin, Own, No(RELEASE);
@@ -203,22 +203,22 @@ commands! {
     DecideSshCheck      => decide_ssh_check,       MIN, Tailnet, Ready, Write(Devices), Admin, Own, No(LOGIN);
 
     // DNS
-    AddDnsRecord       => add_dns_record,       MIN, Tailnet, Ready, Write(Dns), Admin, Own, Yes;
+    AddDnsRecord       => add_dns_record,       MIN, Tailnet, Ready, Write(Dns), Admin,      Own, Yes;
     DeleteDnsRecords   => delete_dns_records,   MIN, Tailnet, Ready, Write(Dns), Revocation, Own, Yes;
-    OverrideDns        => override_dns,         MIN, Tailnet, Ready, Write(Dns), Admin, Own, Yes;
-    PatchSplitDns      => patch_split_dns,      MIN, Tailnet, Ready, Write(Dns), Admin, Own, Yes;
-    PutDnsProfile      => put_dns_profile,      MIN, Tailnet, Ready, Write(Dns), Admin, Own, Yes;
+    OverrideDns        => override_dns,         MIN, Tailnet, Ready, Write(Dns), Admin,      Own, Yes;
+    PatchSplitDns      => patch_split_dns,      MIN, Tailnet, Ready, Write(Dns), Admin,      Own, Yes;
+    PutDnsProfile      => put_dns_profile,      MIN, Tailnet, Ready, Write(Dns), Admin,      Own, Yes;
     DeleteDnsProfile   => delete_dns_profile,   MIN, Tailnet, Ready, Write(Dns), Revocation, Own, Yes;
-    SetExtraRecords    => set_extra_records,    MIN, Tailnet, Ready, Unlimited,  Admin, Own, No(SERVER);
-    SetFunnelRecords   => set_funnel_records,   MIN, Tailnet, Ready, Unlimited,  Admin, Own, No(SERVER);
-    AddDnsChallenge    => add_dns_challenge,    MIN, Tailnet, Ready, Unlimited,  Admin, Own, No(CLIENT);
-    DeleteDnsChallenge => delete_dns_challenge, MIN, Tailnet, Ready, Unlimited,  Admin, Own, No(CLIENT);
+    SetExtraRecords    => set_extra_records,    MIN, Tailnet, Ready, Unlimited,  Admin,      Own, No(SERVER);
+    SetFunnelRecords   => set_funnel_records,   MIN, Tailnet, Ready, Unlimited,  Admin,      Own, No(SERVER);
+    AddDnsChallenge    => add_dns_challenge,    MIN, Tailnet, Ready, Unlimited,  Admin,      Own, No(CLIENT);
+    DeleteDnsChallenge => delete_dns_challenge, MIN, Tailnet, Ready, Unlimited,  Admin,      Own, No(CLIENT);
 
     // Services
-    PutService        => put_service,         MIN, Tailnet, Ready, Write(Services), Admin, Own, Yes;
+    PutService        => put_service,         MIN, Tailnet, Ready, Write(Services), Admin,      Own, Yes;
     DeleteService     => delete_service,      MIN, Tailnet, Ready, Write(Services), Revocation, Own, Yes;
-    DecideServiceHost => decide_service_host, MIN, Tailnet, Ready, Write(Services), Admin, Own, Yes;
-    ReportServices    => report_services,     MIN, Tailnet, Ready, Unlimited,       Admin, Own, No(CLIENT);
+    DecideServiceHost => decide_service_host, MIN, Tailnet, Ready, Write(Services), Admin,      Own, Yes;
+    ReportServices    => report_services,     MIN, Tailnet, Ready, Unlimited,       Admin,      Own, No(CLIENT);
 
     // Tailnet Lock
     BeginLock   => begin_lock,    MIN, Tailnet, Ready, Unlimited, Admin, Own, No(LOCK);
@@ -229,11 +229,11 @@ commands! {
     SetNodeLock => set_node_lock, MIN, Tailnet, Ready, Unlimited, Admin, Own, No(LOCK);
 
     // Webhooks
-    CreateWebhook => create_webhook, MIN, Tailnet, Ready, Write(Webhooks), Admin, Own, No(CREDENTIAL);
-    UpdateWebhook => update_webhook, MIN, Tailnet, Ready, Write(Webhooks), Admin, Own, No(CREDENTIAL);
+    CreateWebhook => create_webhook, MIN, Tailnet, Ready, Write(Webhooks), Admin,      Own, No(CREDENTIAL);
+    UpdateWebhook => update_webhook, MIN, Tailnet, Ready, Write(Webhooks), Admin,      Own, No(CREDENTIAL);
     DeleteWebhook => delete_webhook, MIN, Tailnet, Ready, Write(Webhooks), Revocation, Own, No(CREDENTIAL);
-    TestWebhook   => test_webhook,   MIN, Tailnet, Ready, Write(Webhooks), Admin, Own, No(SERVER);
-    DequeueEvents => dequeue_events, MIN, Tailnet, Ready, Unlimited,       Admin, Own, No(SERVER);
+    TestWebhook   => test_webhook,   MIN, Tailnet, Ready, Write(Webhooks), Admin,      Own, No(SERVER);
+    DequeueEvents => dequeue_events, MIN, Tailnet, Ready, Unlimited,       Admin,      Own, No(SERVER);
 }
 
 /// Returns true if a command changes the cluster as a whole, rather than one tailnet.
@@ -247,51 +247,7 @@ fn batch_level(batch: &v1::Batch) -> u32 {
 }
 
 fn audited_level(audited: &v1::Audited) -> u32 {
-    let own = if audited.precondition.is_some() { LEVEL_0_2 } else { MIN };
-    audited_op(audited).map_or(MIN, required_level).max(own)
-}
-
-const fn trim_level(op: &v1::TrimAudit) -> u32 {
-    if op.before_id == 0 { MIN } else { LEVEL_0_2 }
-}
-
-const fn approval_level(op: &v1::ApproveRoutes) -> u32 {
-    if op.revertible || !op.withdrawn.is_empty() { LEVEL_0_2 } else { MIN }
-}
-
-const fn policy_level(op: &v1::SetPolicy) -> u32 {
-    if op.restores.is_some() { LEVEL_0_2 } else { MIN }
-}
-
-const fn token_level(op: &v1::CreateOauthToken) -> u32 {
-    if op.precondition.is_some() { LEVEL_0_2 } else { MIN }
-}
-
-const fn login_level(op: &v1::StartLogin) -> u32 {
-    if op.is_new_node { LEVEL_0_2 } else { MIN }
-}
-
-fn create_tailnet_level(op: &v1::CreateTailnet) -> u32 {
-    quotas_level(&op.quotas)
-}
-
-fn update_tailnet_level(op: &v1::UpdateTailnet) -> u32 {
-    quotas_level(&op.quotas)
-}
-
-/// Version 0.1.0 would read an unknown quota as `nodes`.
-fn quotas_level(values: &[v1::QuotaValue]) -> u32 {
-    if values.iter().any(|value| value.quota() == v1::Quota::StoredBytes) { LEVEL_0_2 } else { MIN }
-}
-
-fn alarm_level(op: &v1::SetAlarm) -> u32 {
-    if op.code.is_empty() && op.remedy.is_empty() { MIN } else { LEVEL_0_2 }
-}
-
-fn up_level(op: &v1::ReplicaUp) -> u32 {
-    let is_old =
-        |config: &v1::ConfigSummary| config.findings.is_empty() && config.values.is_empty();
-    if op.config.iter().all(is_old) { MIN } else { LEVEL_0_2 }
+    audited_op(audited).map_or(MIN, required_level)
 }
 
 fn audited_queue(audited: &v1::Audited) -> Queue {
@@ -312,10 +268,6 @@ fn scim_user_queue(op: &v1::PutScimUser) -> Queue {
     } else {
         Admin
     }
-}
-
-const fn access_level(op: &v1::DecideAccess) -> u32 {
-    if op.duration_ms.is_some() { LEVEL_0_2 } else { MIN }
 }
 
 fn access_queue(op: &v1::DecideAccess) -> Queue {
@@ -340,13 +292,13 @@ fn audited_op(audited: &v1::Audited) -> Option<&Op> {
 }
 
 /// A caller can start only a test, because the sign-in of an account can replace its refresh token.
-fn sign_in_right(op: &v1::StartSignIn, level: u32) -> Right {
+fn sign_in_right(op: &v1::StartSignIn) -> Right {
     let is_test = op.provider_id == TEST_SIGN_IN_ACCOUNT && op.refresh_token.is_empty();
-    if is_test && level >= LEVEL_0_2 { Write(Users) } else { Unlimited }
+    if is_test { Write(Users) } else { Unlimited }
 }
 
 /// A capability grants access as the policy does, so it needs the policy's scope.
-fn attributes_right(op: &v1::SetNodeAttributes, _level: u32) -> Right {
+fn attributes_right(op: &v1::SetNodeAttributes) -> Right {
     if op.updates.is_empty() {
         NoScope
     } else if op.updates.iter().any(|update| update.kind() == AttributeKind::Capability) {

@@ -40,8 +40,7 @@ impl Txn<'_> {
         let Some(Precondition { dependencies, digest, follows_index }) = precondition else {
             return Ok(());
         };
-        let is_next =
-            |index: u64| index.checked_add(1) == Some(self.ctx.index) && self.position == 0;
+        let is_next = |index: u64| index.checked_add(1) == Some(self.index) && self.position == 0;
         let parts = dependencies.iter().filter_map(|dependency| dependency.part.as_ref());
         if follows_index.is_none_or(is_next) && digest[..] == Digest::of(&self.state, caller, parts)
         {

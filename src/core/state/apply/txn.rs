@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use hydrascale_machine::RowWrite;
+use hydrascale_machine::{FEATURE_LEVELS, RowWrite};
 use hydrascale_proto::state::v1::{Refusal, RefusalCode};
 use hydrascale_types::{NodeId, NodeKey, RegionId, Timestamp, UserId};
 
@@ -37,7 +37,12 @@ pub struct ApplyContext {
 /// Command in progress on a copy of the state.
 pub(crate) struct Txn<'a> {
     pub(crate) state: TxnState,
-    pub(crate) ctx: &'a ApplyContext,
+    /// Log index of the command's entry.
+    pub(crate) index: u64,
+    /// Time of the entry; see [`Self::now`].
+    entry_time: Timestamp,
+    /// Feature level of the entry. It is private, because only the dispatch may depend on it.
+    pub(super) level: u32,
     /// Position of the current operation in its batch; 0 outside a batch.
     pub(crate) position: u32,
     /// Time that an operation of this command has set.
@@ -66,17 +71,23 @@ pub(crate) struct Savepoint {
     change: Change,
 }
 
-impl<'a> Txn<'a> {
-    pub(crate) fn new(state: State, ctx: &'a ApplyContext) -> Self {
+impl Txn<'_> {
+    /// Starts the command of a log entry.
+    pub(crate) fn new(state: State, ctx: &ApplyContext) -> Self {
+        // An entry below the supported levels comes from the conversion of a data directory. Its
+        // cluster has acknowledged it without today's limits, so they must not drop it.
+        let work = if ctx.level < FEATURE_LEVELS.min { Work::unlimited() } else { Work::new() };
         Self {
             stored_tailnet: state.tailnet.clone(),
             state: TxnState(state),
-            ctx,
+            index: ctx.index,
+            entry_time: ctx.now,
+            level: ctx.level,
             position: 0,
             set_time: None,
             writes: Vec::new(),
             change: Change::default(),
-            work: Work::new(ctx.level),
+            work,
             caller: None,
             is_foreign: &|_| false,
             has_foreign_key: false,
@@ -84,8 +95,14 @@ impl<'a> Txn<'a> {
         }
     }
 
+    /// Starts changes that are not a log entry of their own. They have no limits on work or size.
+    pub(crate) fn outside_log(state: State, now: Timestamp) -> Self {
+        let ctx = ApplyContext { index: 0, now, level: FEATURE_LEVELS.max };
+        Self { work: Work::unlimited(), ..Self::new(state, &ctx) }
+    }
+
     pub(crate) fn now(&self) -> Timestamp {
-        self.set_time.unwrap_or(self.ctx.now)
+        self.set_time.unwrap_or(self.entry_time)
     }
 
     /// Returns the state, the last write of each row, and the change.

@@ -9,7 +9,6 @@
 #[cfg(test)]
 mod tests;
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{OverridesRow, PolicyReferencesRow, Refusal, RefusalCode};
 use hydrascale_types::{Meter, NodeId};
@@ -35,25 +34,36 @@ pub(crate) const BYTES_PER_STEP: usize = 8;
 /// Work done so far. Rolling an operation back does not undo it.
 pub(crate) struct Work {
     entry: Meter,
+    /// False if nothing is delayed or refused for its cost or its size.
+    is_limited: bool,
     /// Name and meter of the operation in progress, if it can be refused for its cost.
     operation: Option<(&'static str, Meter)>,
 }
 
 impl Work {
-    /// Creates a full budget. It has no limit below the feature level that introduced it.
-    pub(crate) const fn new(level: u32) -> Self {
-        Self::with_steps(level, ENTRY_STEPS)
+    /// Creates a full budget.
+    pub(crate) const fn new() -> Self {
+        Self::with_steps(ENTRY_STEPS)
     }
 
-    /// Creates the budget of one of several tailnets that an entry changes. The shares are equal, so
-    /// that the result in one tailnet does not depend on the contents of another.
-    pub(crate) fn share(level: u32, tailnets: usize) -> Self {
-        Self::with_steps(level, ENTRY_STEPS / tailnets.max(1) as u64)
+    pub(crate) const fn unlimited() -> Self {
+        Self { is_limited: false, ..Self::with_steps(u64::MAX) }
     }
 
-    const fn with_steps(level: u32, steps: u64) -> Self {
-        let limit = if level >= LEVEL_0_2 { steps } else { u64::MAX };
-        Self { entry: Meter::new("entry_steps", limit), operation: None }
+    const fn with_steps(steps: u64) -> Self {
+        Self { entry: Meter::new("entry_steps", steps), is_limited: true, operation: None }
+    }
+
+    /// Starts again with an equal share for each of the `tailnets` that an entry changes, so that the
+    /// result in one tailnet does not depend on the contents of another.
+    pub(crate) fn restart(&mut self, tailnets: usize) {
+        if self.is_limited {
+            *self = Self::with_steps(ENTRY_STEPS / tailnets.max(1) as u64);
+        }
+    }
+
+    pub(crate) const fn is_limited(&self) -> bool {
+        self.is_limited
     }
 
     /// Leaves all further work that can wait to later entries.
@@ -99,7 +109,7 @@ impl Txn<'_> {
         if matches!(op, Op::Audited(_)) {
             return self.call_handler(op);
         }
-        if self.ctx.level >= LEVEL_0_2 && !must_succeed(op) {
+        if self.work.is_limited && !must_succeed(op) {
             self.work.operation =
                 Some((op.name(), Meter::new("operation_steps", OPERATION_STEPS_MAX)));
         }

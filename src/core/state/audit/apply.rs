@@ -1,6 +1,5 @@
 //! Recording of changes and refused attempts in the audit log, and deletion of old records.
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{
     AuditChange, AuditEntry, AuditRow, Done, RecordAudit, Refusal, TrimAudit,
 };
@@ -104,7 +103,7 @@ impl Txn<'_> {
 
     /// Records that an inactive ephemeral node is about to be deleted.
     pub(crate) fn audit_inactivity(&mut self, id: NodeId) {
-        let Some(node) = self.state.node(id).filter(|_| self.ctx.level >= LEVEL_0_2) else {
+        let Some(node) = self.state.node(id) else {
             return;
         };
         let entry = AuditEntry {
@@ -166,12 +165,8 @@ impl Txn<'_> {
         if !self.state.is_first() {
             (entry.replica_id, replica_name) = (0, String::new());
         }
-        if self.ctx.level >= LEVEL_0_2 {
-            // Version 0.1.0 can verify a record of this chain only if it has the flag.
-            record.is_of_joins |= AuditChain::of_entry(&entry) == AuditChain::Joins;
-        } else {
-            record.objects.clear();
-        }
+        // The flag is part of the hash of the record.
+        record.is_of_joins |= AuditChain::of_entry(&entry) == AuditChain::Joins;
         let record = self.state.audit.link(AuditRow {
             at_ms: self.now().unix_ms(),
             replica_name,

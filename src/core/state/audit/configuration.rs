@@ -1,7 +1,6 @@
 //! Records of settings that change outside a tailnet: in a replica's configuration file, or in the
 //! sign-in rules that an operator gives to an additional tailnet.
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{AuditChange, AuditEntry, AuditRow, Refusal};
 
 use super::changes::{CHANGES_MAX, Fields, compare, sign_in_rules};
@@ -35,7 +34,7 @@ impl Txn<'_> {
         let Some((old, new)) = before.entry().zip(self.state.entry()) else {
             return Ok(());
         };
-        if self.ctx.level < LEVEL_0_2 || old.providers == new.providers {
+        if old.providers == new.providers {
             return Ok(());
         }
         let entry = AuditEntry {
@@ -64,7 +63,7 @@ impl Txn<'_> {
     }
 }
 
-/// Returns `None` for an announcement from below `LEVEL_0_2`.
+/// Returns `None` for a row that version 0.1.0 wrote, which has no values.
 fn values(replica: &Replica) -> Option<Fields> {
     let config = replica.config.as_ref().filter(|config| !config.values.is_empty())?;
     Some(config.values.iter().map(|value| (value.key.clone(), value.text.clone())).collect())

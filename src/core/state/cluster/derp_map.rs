@@ -5,7 +5,6 @@ mod nodes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::DerpSource;
 use hydrascale_types::RegionId;
 use hydrascale_types::tailcfg::{DerpHomeParams, DerpMap, DerpRegion};
@@ -154,7 +153,6 @@ impl State {
         // start of the first relay makes it dial once more.
         if let ([member, _, ..], [node, ..]) = (order.as_slice(), region.nodes.as_mut_slice())
             && member.incarnation > 1
-            && self.replicas().all(|other| other.levels.1 >= LEVEL_0_2)
         {
             node.name = format!("{}-{}", node.name, member.incarnation);
         }

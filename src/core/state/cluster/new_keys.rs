@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hydrascale_machine::{FEATURE_LEVELS, RowWrite};
+use hydrascale_machine::RowWrite;
 use hydrascale_proto::state::v1::{
     AcmeProgress, AcmeRow, DeleteWebhook, SignInRow, StoredProviderRow, TokenKeysRow,
 };
 use hydrascale_types::Timestamp;
 
-use crate::apply::txn::{ApplyContext, Txn};
+use crate::apply::txn::Txn;
 use crate::{State, Tailnet};
 
 /// Time in which a user whose refresh token is lost must log in. Their devices need a restart first.
@@ -21,9 +21,7 @@ impl State {
     /// Stores another sealed Noise key, discards the secrets that the old one encrypted, and returns
     /// the writes. This is not a command: use it only before a new cluster starts.
     pub fn replace_noise_key(&mut self, sealed: &Bytes, now: Timestamp) -> Vec<RowWrite> {
-        // The new cluster keeps the feature level of its data, which may be the lowest.
-        let ctx = ApplyContext { index: 0, now, level: FEATURE_LEVELS.min };
-        let mut txn = Txn::new(self.clone(), &ctx);
+        let mut txn = Txn::outside_log(self.clone(), now);
         if let Some(tailnet) = self.tailnet().filter(|_| self.is_first()) {
             txn.put_tailnet(Tailnet { noise_private_key: sealed.clone(), ..tailnet.clone() });
         }

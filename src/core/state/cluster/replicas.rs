@@ -26,7 +26,7 @@ pub struct Replica {
     pub version: String,
     /// Lowest and highest feature level that the program supports.
     pub levels: (u32, u32),
-    /// Digest of the configuration that must be equal on all replicas.
+    /// Digest that a replica of version 0.2.0 has announced; empty above feature level 5.
     pub config_digest: String,
     /// Summary of its configuration, if it has announced one.
     pub config: Option<ConfigSummary>,

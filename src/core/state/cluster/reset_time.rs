@@ -46,8 +46,7 @@ pub struct ExpiryChange {
 impl State {
     /// Returns the keys that become expired or valid if the time is set from `now` to `to`.
     pub fn expiry_changes(&self, now: Timestamp, to: Timestamp) -> Vec<ExpiryChange> {
-        let ctx = ApplyContext { index: 0, now, level: 0 };
-        let mut txn = Txn::new(self.clone(), &ctx);
+        let mut txn = Txn::outside_log(self.clone(), now);
         let time_ms = to.unix_ms();
         if txn.reset_time(&ResetTime { time_ms }).is_err() {
             return Vec::new();

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{
     CreateApiKey, CreatePreAuthKey, DeleteApiKey, DeletePreAuthKey, ExpireApiKey, ExpirePreAuthKey,
     Interface, RecordApiKeyUses, RedeemSignInLink, Refusal, RefusalCode,
@@ -120,7 +119,7 @@ impl Txn<'_> {
     }
 
     pub(crate) fn create_api_key(&mut self, op: &CreateApiKey) -> OpResult {
-        if self.ctx.level >= LEVEL_0_2 && op.scopes.len() > KEY_SCOPES_MAX {
+        if op.scopes.len() > KEY_SCOPES_MAX {
             return Err(invalid(reason::too_many_key_scopes(op.scopes.len(), KEY_SCOPES_MAX)));
         }
         let expires_at = timestamp(op.expires_at_ms).map(|at| at.saturating_sub(CLOCK_TOLERANCE));

@@ -2,7 +2,6 @@
 //! expire. Every command does this before its own change, so that deadlines have the same effect
 //! for any sequence of commands. `Tick` is the command that does only this.
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{RunningTimeRow, SignInRow};
 use hydrascale_types::{NodeId, TailnetId};
 
@@ -50,7 +49,7 @@ impl Txn<'_> {
     }
 
     fn remove_deleted_tailnet(&mut self, id: TailnetId) {
-        if self.ctx.level >= LEVEL_0_2 && self.state.running_time.is_none() {
+        if self.state.running_time.is_none() {
             // Only the clock has made this deadline due. The row switches it to running time.
             self.put(RunningTimeRow::default());
         } else {

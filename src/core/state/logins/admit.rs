@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{AddressPools, Refusal, RefusalCode, RegisterMethod, TagGrant};
 use hydrascale_types::{MachineKey, NodeId, NodeKey, Timestamp, UserId};
 
@@ -110,7 +109,7 @@ impl Txn<'_> {
             }
             (Outcome::Add(owner) | Outcome::Renew(owner), node) => {
                 let mut tags = permitted?;
-                // Below `LEVEL_0_2`, the node of a repeated login can have further tags.
+                // A repeated login with a one-time key keeps the tags of its node.
                 if let Some(node) = node
                     .as_ref()
                     .filter(|_| credential.key.is_some_and(|key| key.used && !key.reusable))
@@ -190,8 +189,7 @@ impl Txn<'_> {
         node.pre_auth_key_id == Some(key.id) || (has_owner || is_successor) && !gains_approval
     }
 
-    /// Returns true if a login with the key would change the user or the tags of the node. Always
-    /// false below [`LEVEL_0_2`].
+    /// Returns true if a login with the key would change the user or the tags of the node.
     pub(super) fn would_change_owner(
         &self,
         node: &Node,
@@ -200,7 +198,7 @@ impl Txn<'_> {
     ) -> bool {
         let given = BTreeSet::from_iter(key.tags.iter().chain(wanted));
         let loses_tag = node.tags.iter().any(|tag| !given.contains(tag));
-        self.ctx.level >= LEVEL_0_2 && (loses_tag || !has_owner(node, key, wanted))
+        loses_tag || !has_owner(node, key, wanted)
     }
 
     fn check_credential(

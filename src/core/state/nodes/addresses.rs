@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{Refusal, RefusalCode, SetNodeIpv4};
 use hydrascale_types::NodeId;
 use ipnet::{IpNet, Ipv4Net};
@@ -101,9 +100,7 @@ impl Txn<'_> {
     /// Returns [`CLIENT_SERVICES`] if it has this address, unless the tailnet has no other addresses.
     fn client_services_around(&self, ip: IpAddr) -> Option<IpNet> {
         let prefix = IpNet::V4(self.state.settings()?.ipv4_prefix?);
-        let is_reserved = self.ctx.level >= LEVEL_0_2
-            && CLIENT_SERVICES.contains(&ip)
-            && !CLIENT_SERVICES.contains(&prefix);
+        let is_reserved = CLIENT_SERVICES.contains(&ip) && !CLIENT_SERVICES.contains(&prefix);
         is_reserved.then_some(CLIENT_SERVICES)
     }
 

@@ -1,6 +1,5 @@
 //! Commands of administrators on nodes: delete, rename, move, expire and tag.
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{
     DeleteNode, MoveNode, Refusal, RefusalCode, RenameNode, SetNodeExpiry, SetNodeTags,
 };
@@ -65,9 +64,7 @@ impl Txn<'_> {
         if let Some(id) = other.map(|other| other.id).filter(|id| *id != node.id) {
             return Err(refuse(RefusalCode::Precondition, reason::user_has_node_on_device(id)));
         }
-        if self.ctx.level >= LEVEL_0_2 {
-            self.check_node_limits(Some(&node), user_id, None)?;
-        }
+        self.check_node_limits(Some(&node), user_id, None)?;
         let id = node.id;
         let is_moved = node.user_id != user_id;
         self.put_node(Node { user_id, ..node });
@@ -103,7 +100,7 @@ impl Txn<'_> {
         }
         let expiry_is_chosen = match self.authority().is_limited() {
             true => node.expiry_is_chosen,
-            false => self.ctx.level >= LEVEL_0_2 && expires_at == limit,
+            false => expires_at == limit,
         };
         self.put_node(Node {
             expires_at,

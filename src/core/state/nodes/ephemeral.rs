@@ -8,7 +8,6 @@ mod tests;
 
 use std::time::Duration;
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::EphemeralTimerRow;
 use hydrascale_types::{NodeId, ReplicaId, Timestamp};
 
@@ -84,7 +83,7 @@ impl Txn<'_> {
     /// Remembers the replica of an ephemeral node that has gone offline.
     pub(crate) fn start_ephemeral_timer(&mut self, stream: &MapStream) {
         let Some(node) = self.state.node(stream.node_id) else { return };
-        if !node.ephemeral || self.ctx.level < LEVEL_0_2 {
+        if !node.ephemeral {
             return;
         }
         // A stream that was not closed has ended with its replica, which may be back by now.

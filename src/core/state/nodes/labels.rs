@@ -162,8 +162,7 @@ mod tests {
     fn a_phone_that_was_imported_as_localhost_is_renamed_by_its_first_report() {
         let (mut net, key) = tailnet();
         register(&mut net, &key, 1, 1, PHONE);
-        let ctx = ApplyContext { index: 0, now: net.now, level: 0 };
-        let mut txn = Txn::new(net.state.clone(), &ctx);
+        let mut txn = Txn::outside_log(net.state.clone(), net.now);
         let node = txn.existing_node(NodeId(1)).unwrap();
         txn.put_node(Node { given_name: "localhost".to_owned(), ..node });
         net.state = txn.finish().0;

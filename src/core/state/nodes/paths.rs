@@ -34,15 +34,6 @@ impl Paths {
         }
     }
 
-    /// Returns the paths in a command; `None` if they are malformed.
-    pub fn of_update(update: &v1::UpdateNode) -> Option<Self> {
-        let home = update.home_derp.unwrap_or(0);
-        let mut paths = Self::parse(update.endpoints.as_ref(), home, &update.disco_key)?;
-        let net_info = hostinfo::decode_or_default(&update.hostinfo_json).net_info;
-        paths.home_derp = paths.home_derp.or_else(|| net_info?.home_derp());
-        Some(paths)
-    }
-
     /// Parses the fields of a message; returns `None` if one is malformed.
     pub fn parse(endpoints: Option<&v1::Endpoints>, home: u32, disco_key: &[u8]) -> Option<Self> {
         let disco_key = match disco_key {

@@ -25,8 +25,7 @@ impl State {
     /// Returns a copy in which all pending nodes have been changed. This work has no budget.
     #[must_use]
     pub fn with_pending_changes(&self, now: Timestamp) -> Self {
-        let ctx = ApplyContext { index: 0, now, level: FEATURE_LEVELS.min };
-        let mut txn = Txn::new(self.clone(), &ctx);
+        let mut txn = Txn::outside_log(self.clone(), now);
         txn.continue_pending_nodes();
         txn.elect_primaries(self);
         txn.state.into_inner()

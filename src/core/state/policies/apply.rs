@@ -1,7 +1,6 @@
 //! Versions of the policy: a new version replaces the current one, and old versions are kept for a
 //! while.
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{Quota, RefusalCode, SetPolicy};
 pub use hydrascale_types::POLICY_BYTES_MAX;
 
@@ -24,7 +23,7 @@ impl Txn<'_> {
         self.store_policy(op, exact_emails)
     }
 
-    /// Stores a new version. With `exact_emails`, it has the meaning that it had before `LEVEL_0_2`.
+    /// Stores a new version. With `exact_emails`, it matches e-mail addresses only in their exact spelling.
     pub(crate) fn store_policy(&mut self, op: &SetPolicy, exact_emails: bool) -> OpResult {
         if op.text.len() > POLICY_BYTES_MAX {
             return Err(invalid(reason::policy_too_long(op.text.len(), POLICY_BYTES_MAX)));
@@ -41,7 +40,7 @@ impl Txn<'_> {
                 reason::policy_version_outdated(version),
             ));
         }
-        let ignores_email_case = self.ctx.level >= LEVEL_0_2 && !exact_emails;
+        let ignores_email_case = !exact_emails;
         let is_unchanged = current.is_some_and(|policy| {
             policy.text == op.text && policy.ignores_email_case == ignores_email_case
         });
@@ -97,13 +96,9 @@ impl Txn<'_> {
         let mut old = Vec::new();
         // A large version must not displace a small one that an undo needs. So the current version
         // takes at most half of the space, and a deleted one takes none.
-        let has_undo = self.ctx.level >= LEVEL_0_2;
         for policy in self.policies_by_importance() {
-            let size = if has_undo && kept == 0 {
-                policy.text.len().min(bytes_max / 2)
-            } else {
-                policy.text.len()
-            };
+            let size =
+                if kept == 0 { policy.text.len().min(bytes_max / 2) } else { policy.text.len() };
             let total = bytes.saturating_add(size);
             let is_kept =
                 kept == 0 || (kept < VERSIONS_KEPT && total <= bytes_max.min(VERSIONS_BYTES_MAX));

@@ -193,7 +193,11 @@ fn ticks_finish_a_restore_that_exceeds_the_budget_of_its_commit() {
     // A step that cannot be decoded has no effect, but costs as much as any other.
     let filler = v1::RestoreStep { key: vec![0x30, 0].into(), ..Default::default() };
     plan.steps = [vec![filler; 26_000], plan.steps].concat();
-    let ctx = crate::ApplyContext { index: 99, now: net.now, level: hydrascale_machine::LEVEL_0_2 };
+    let ctx = crate::ApplyContext {
+        index: 99,
+        now: net.now,
+        level: hydrascale_machine::FEATURE_LEVELS.max,
+    };
     let apply = |state: &mut State, op: v1::command::Op| {
         assert!(!is_refused(&state.apply(&ctx, &v1::Command { op: Some(op) }).unwrap()));
     };

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::caller::Credential;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, Interface, Refusal, RefusalCode};
@@ -29,8 +28,6 @@ pub(crate) struct Caller {
     pub(crate) authority: Authority,
     pub(crate) interface: Interface,
     touched: BTreeSet<Entity>,
-    /// Feature level of the command.
-    level: u32,
 }
 
 impl Txn<'_> {
@@ -40,7 +37,7 @@ impl Txn<'_> {
         self.finish_pending_target(op);
         let before = self.state.clone();
         let mut caller = self.identify(caller, actor)?;
-        let right = Right::of(op, self.ctx.level);
+        let right = Right::of(op);
         if let Err(refusal) = require(&caller.authority, right.rights()) {
             let own = caller.authority.over_own_nodes();
             caller.authority =
@@ -93,7 +90,6 @@ impl Txn<'_> {
             authority: authority.with_tags(caller.tags.as_ref()),
             interface: caller.interface(),
             touched: BTreeSet::new(),
-            level: self.ctx.level,
         })
     }
 
@@ -196,7 +192,7 @@ impl Caller {
     pub(crate) fn comes_from(&self, user: UserId, state: &State) -> bool {
         let rows = self.entity.iter().flat_map(|entity| state.lineage(entity));
         let people = rows.flat_map(|row| [row.seen_by_id, row.person_id]).flatten().map(UserId);
-        let person = state.user(user).filter(|_| self.level >= LEVEL_0_2);
+        let person = state.user(user);
         people.chain(self.authority.user()).any(|id| {
             id == user
                 || person.zip(state.user(id)).is_some_and(|(one, other)| one.is_same_person(other))
@@ -206,8 +202,7 @@ impl Caller {
     /// Returns true if the caller's user has the e-mail address of `user`, who may be a local user.
     pub(crate) fn has_address_of(&self, user: UserId, state: &State) -> bool {
         let own = self.authority.user().and_then(|id| state.user(id));
-        self.level >= LEVEL_0_2
-            && own.zip(state.user(user)).is_some_and(|(own, other)| own.has_address_of(other))
+        own.zip(state.user(user)).is_some_and(|(own, other)| own.has_address_of(other))
     }
 
     /// The caller needs all that a credential has and all that it had, but the scope `all` can
@@ -254,7 +249,7 @@ impl Caller {
 
     /// Approving a node that `hold_nodes_beyond_creators` holds back gives it the role of its user.
     fn lack_for_approval(&self, id: NodeId, (before, after): States<'_>) -> Option<Reason> {
-        let old = before.node(id).filter(|node| node.awaits_approval && self.level >= LEVEL_0_2)?;
+        let old = before.node(id).filter(|node| node.awaits_approval)?;
         let new = after.node(id).filter(|node| !node.awaits_approval)?;
         let role = after.user(new.user_id?).filter(|user| user.is_linked)?.role;
         self.authority.lack_of_role(role).filter(|_| !Authority::givers_cover(before, old, role))

@@ -1,6 +1,6 @@
 //! Changes of settings through the API, within the rights of the caller and the operator's limits.
 
-use hydrascale_machine::LEVEL_0_2;
+use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::{
     ChangeSettings, OverrideSettings, OverridesRow, Refusal, SavedSetting, SetDeviceApproval,
 };
@@ -13,7 +13,7 @@ use crate::settings::{Limit, SetBy, Setting, level_of_key, store};
 
 /// Returns the feature level of the newest setting in a command.
 pub(crate) fn change_level(op: &ChangeSettings) -> u32 {
-    op.changes.iter().map(|change| level_of_key(&change.key)).fold(LEVEL_0_2, u32::max)
+    op.changes.iter().map(|change| level_of_key(&change.key)).fold(FEATURE_LEVELS.min, u32::max)
 }
 
 /// Returns the setting that a command names.
@@ -117,10 +117,7 @@ impl Txn<'_> {
         self.caller_entity().is_none() || (self.state.is_first() && manages_tailnets)
     }
 
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "only 0.1.0's settings have their own field"
-    )]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "only these settings have their own field")]
     fn set_api_value(
         &mut self,
         row: &mut OverridesRow,

@@ -18,8 +18,19 @@ pub struct Definition {
     pub set_by: SetBy,
     /// How the operator's value restricts the tailnet's administrators.
     pub limit: Limit,
-    /// Feature level from which the value in the configuration file is replicated.
+    /// Where the value of the configuration file is stored.
+    pub storage: Storage,
+    /// Feature level that the cluster needs before a command can name the setting.
     pub level: u32,
+}
+
+/// Place of a file's value in commands and rows. It never changes for a released setting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Storage {
+    /// A field of the protobuf message `Settings`.
+    Field,
+    /// A list of keys and values. New settings use it, because it needs no change of the message.
+    Keyed,
 }
 
 /// Callers that may change a setting. Each needs the scope `feature_settings`.
@@ -106,7 +117,7 @@ macro_rules! settings {
     ($(
         $(#[doc = $doc:literal])+
         $name:ident => $field:ident: $kind:ident $(($min:expr))? = $default:expr,
-            $key:literal, $set_by:ident, $limit:ident, $level:expr;
+            $key:literal, $set_by:ident, $limit:ident, $storage:ident, $level:expr;
     )*) => {
         /// Setting of a tailnet.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -126,6 +137,7 @@ macro_rules! settings {
                         kind: super::Kind::$kind $(($min))?,
                         set_by: super::SetBy::$set_by,
                         limit: super::Limit::$limit,
+                        storage: super::Storage::$storage,
                         level: $level,
                     }},)*
                 }

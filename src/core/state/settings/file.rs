@@ -4,10 +4,10 @@ pub(crate) mod apply;
 
 use std::collections::BTreeMap;
 
-use hydrascale_machine::{FEATURE_LEVELS, LEVEL_0_2};
+use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::{self, SettingValue};
 
-use super::{Setting, Settings};
+use super::{Setting, Settings, Storage};
 use crate::State;
 use crate::tables::convert::settings_from_proto;
 
@@ -67,10 +67,9 @@ impl FileSettings {
 }
 
 impl Setting {
-    /// Returns true if the file's value is stored under its key. The settings of version 0.1.0 have
-    /// a protobuf field each.
+    /// Returns true if the file's value is stored under its key.
     pub const fn is_keyed(self) -> bool {
-        self.definition().level >= LEVEL_0_2
+        matches!(self.definition().storage, Storage::Keyed)
     }
 }
 
@@ -85,8 +84,7 @@ impl State {
 
 /// Returns the feature level that a command needs to name a setting by this key.
 pub fn level_of_key(key: &str) -> u32 {
-    Setting::from_key(key)
-        .map_or(FEATURE_LEVELS.max, |setting| setting.definition().level.max(LEVEL_0_2))
+    Setting::from_key(key).map_or(FEATURE_LEVELS.max, |setting| setting.definition().level)
 }
 
 /// Returns the feature level of a command with these values of a file.

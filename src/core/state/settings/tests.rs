@@ -1,7 +1,6 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use hydrascale_machine::{FEATURE_LEVELS, LEVEL_0_2};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, RefusalCode};
 use hydrascale_types::Release;
@@ -69,8 +68,6 @@ fn every_value_of_a_file_takes_effect_and_needs_the_level_of_its_row() {
         assert!(net.ok(update).change.settings, "{setting:?} needs a new feature level");
         assert_eq!(net.state.settings().unwrap().get(setting), other_value(setting));
     }
-    assert_eq!(required_level(&file_with_limit(1).into()), FEATURE_LEVELS.min);
-    assert_eq!(required_level(&change_setting("node.expiry", None)), LEVEL_0_2);
 }
 
 #[test]

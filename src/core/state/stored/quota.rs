@@ -3,7 +3,6 @@
 //! An operation that needs no room always passes. Any other must fit into the quota, unless this
 //! file lists an exception for it. New tables and commands are therefore limited by default.
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::finish_sign_in::Decision;
 use hydrascale_proto::state::v1::{self, Quota, Refusal, RefusalCode};
@@ -141,7 +140,7 @@ impl Txn<'_> {
     }
 
     fn storage_quota(&self) -> Option<u64> {
-        self.state.quota(Quota::StoredBytes).filter(|_| self.ctx.level >= LEVEL_0_2)
+        self.state.quota(Quota::StoredBytes).filter(|_| self.work.is_limited())
     }
 }
 

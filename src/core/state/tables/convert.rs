@@ -37,7 +37,7 @@ pub(crate) fn timestamp(ms: Option<i64>) -> Option<Timestamp> {
     ms.map(Timestamp::from_unix_ms)
 }
 
-/// Decodes the fields that version 0.1.0 stores. Newer settings are stored by key, and need no code.
+/// Decodes the settings that have a field. The others are stored by key, and need no code.
 pub(crate) fn settings_from_proto(settings: &v1::Settings) -> Result<Settings, FieldError> {
     let ipv4_prefix = prefix::<Ipv4Net>("ipv4_prefix", &settings.ipv4_prefix)?;
     let ipv6_prefix = prefix::<Ipv6Net>("ipv6_prefix", &settings.ipv6_prefix)?;

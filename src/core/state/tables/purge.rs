@@ -1,6 +1,6 @@
 //! Deletion of all rows of a removed tailnet, in parts that each fit into a log entry.
 
-use hydrascale_machine::{LEVEL_0_2, RowWrite};
+use hydrascale_machine::RowWrite;
 
 use super::{Record, State, TABLES};
 use crate::apply::work::{ROW_STEPS, Work};
@@ -10,7 +10,7 @@ impl State {
     /// Removes as many rows as one log entry can, and returns their deletions. It starts with the last
     /// table, so the remaining rows can be loaded. They are good for nothing but the next call.
     pub fn purge(&mut self) -> Vec<RowWrite> {
-        let work = Work::new(LEVEL_0_2);
+        let work = Work::new();
         let before = self.clone();
         let mut deletions = Vec::new();
         for table in TABLES.iter().rev().filter(|table| (table.is_stored)(&before)) {

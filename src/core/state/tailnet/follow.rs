@@ -8,7 +8,6 @@ use hydrascale_types::Timestamp;
 use crate::apply::Applied;
 use crate::apply::result::{OpResult, done};
 use crate::apply::txn::{ApplyContext, Txn};
-use crate::apply::work::Work;
 use crate::tables::convert::settings_from_proto;
 use crate::{Settings, State, Tailnet};
 
@@ -25,7 +24,7 @@ impl State {
         followers: usize,
     ) -> Applied {
         let mut txn = Txn::new(self.clone(), ctx);
-        txn.work = Work::share(ctx.level, followers);
+        txn.work.restart(followers);
         txn.state.point_to(first, entry);
         if self.entry() != Some(entry) {
             txn.change.tailnets.insert(self.id());

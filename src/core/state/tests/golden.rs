@@ -2,9 +2,10 @@
 //! command. Replicas of two builds run side by side during an upgrade, so an existing command must
 //! keep its effect.
 //!
-//! An intended difference needs a new feature level, with a log of its own. To record it, run
-//! `HYDRASCALE_UPDATE_GOLDEN=1 cargo test -p hydrascale-state --lib golden`. The logs of
-//! released levels never change.
+//! The logs have the states of the previous release, whose code recorded them. An intended
+//! difference belongs to the new feature level, and leaves the old rule in `apply/old_rules.rs`.
+//! Before the lowest supported level rises, raise [`LEVEL`] and record the logs with the code of the
+//! release: `HYDRASCALE_UPDATE_GOLDEN=1 cargo test -p hydrascale-state --lib golden`.
 
 mod access;
 mod acme;
@@ -35,18 +36,18 @@ use std::fs;
 use std::path::PathBuf;
 
 use data_encoding::HEXLOWER;
-use hydrascale_machine::{FEATURE_LEVELS, LEVEL_0_2, Row};
+use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::{self, Command};
 use hydrascale_types::{NodeId, Timestamp};
 use prost::Message;
 
 use crate::testing::{Key, Tailnet, init, op, registration, settings};
-use crate::{ApplyContext, State, table_name};
+use crate::{ApplyContext, State};
 
 type Scenario = fn() -> Tailnet;
 
-/// Tables in which the same commands leave other rows at `LEVEL_0_2`.
-const TABLES_CHANGED_IN_0_2: &[&str] = &["audit", "creators", "journal", "policies", "users"];
+/// Feature level at which the logs were recorded.
+const LEVEL: u32 = 5;
 
 /// Files of the recorded logs, and the scenarios that they contain.
 const LOGS: [(&str, Scenario); 24] = [
@@ -90,20 +91,18 @@ fn line(ctx: &ApplyContext, digest: &[u8; 32], command: &Command) -> String {
 
 #[test]
 fn the_recorded_logs_give_the_recorded_states() {
+    assert!(FEATURE_LEVELS.includes(LEVEL), "record the logs at a supported level, see above");
     for (name, scenario) in LOGS {
         if std::env::var_os("HYDRASCALE_UPDATE_GOLDEN").is_some() {
             fs::write(fixture(name), record(&scenario())).unwrap();
         }
         let recorded = fs::read_to_string(fixture(name)).unwrap();
-        for level in FEATURE_LEVELS.min..LEVEL_0_2 {
-            replay(level, &recorded);
-        }
+        replay(&recorded);
     }
 }
 
-fn replay(level: u32, recorded: &str) {
+fn replay(recorded: &str) {
     let mut state = State::default();
-    let mut upgraded = State::default();
     for text in recorded.lines() {
         let mut fields = text.split(' ');
         let mut next = || fields.next().unwrap();
@@ -112,27 +111,11 @@ fn replay(level: u32, recorded: &str) {
         let digest = next();
         let command = HEXLOWER.decode(next().as_bytes()).unwrap();
         let command = Command::decode(command.as_slice()).unwrap();
-        let ctx = ApplyContext { index, now, level };
+        let ctx = ApplyContext { index, now, level: LEVEL };
         state.apply(&ctx, &command).unwrap();
         assert_eq!(HEXLOWER.encode(&state.digest()), digest, "after {command:?}");
-        upgraded.apply(&ApplyContext { level: LEVEL_0_2, ..ctx }, &command).unwrap();
-        assert_eq!(stable_rows(&upgraded), stable_rows(&state), "after {command:?}");
     }
     assert!(state.node_count() > 0);
-}
-
-fn stable_rows(state: &State) -> Vec<Row> {
-    let is_stable = |row: &Row| !TABLES_CHANGED_IN_0_2.contains(&table_name(&row.key).unwrap());
-    state.rows().filter(is_stable).map(without_chosen_expiry).collect()
-}
-
-/// Removes the field of a node that the same commands set only at `LEVEL_0_2`.
-fn without_chosen_expiry(mut row: Row) -> Row {
-    if table_name(&row.key).unwrap() == "nodes" {
-        let node = v1::NodeRow::decode(&*row.value).unwrap();
-        row.value = v1::NodeRow { expiry_is_chosen: false, ..node }.encode_to_vec().into();
-    }
-    row
 }
 
 #[test]
@@ -155,7 +138,7 @@ fn record(net: &Tailnet) -> String {
     let mut state = State::default();
     let mut log = String::new();
     for (ctx, command) in net.log() {
-        state.apply(&ApplyContext { level: FEATURE_LEVELS.min, ..*ctx }, command).unwrap();
+        state.apply(&ApplyContext { level: LEVEL, ..*ctx }, command).unwrap();
         log.write_str(&line(ctx, &state.digest(), command)).unwrap();
     }
     log

@@ -168,7 +168,7 @@ impl Txn<'_> {
     pub(super) fn run_for_caller(&mut self, command: impl Into<Op>) -> Result<(), Refusal> {
         let op = command.into();
         self.work.check()?;
-        require(self.authority(), Right::of(&op, self.ctx.level).rights())?;
+        require(self.authority(), Right::of(&op).rights())?;
         self.finish_pending_target(&op);
         let before = State::clone(&self.state);
         self.call_handler(&op)?;

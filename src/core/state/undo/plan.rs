@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hydrascale_machine::LEVEL_0_2;
+use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::{
     Caller, FieldKind, JournalRow, PolicyReferences, Quota, Refusal, RefusalCode, Undo,
 };
@@ -70,7 +70,7 @@ impl State {
     /// # Errors
     /// The caller's credential is no longer valid.
     pub fn plan_undo(&self, request: &UndoRequest<'_>) -> Result<UndoPlan, Refusal> {
-        let ctx = ApplyContext { index: 0, now: request.now, level: LEVEL_0_2 };
+        let ctx = ApplyContext { index: 0, now: request.now, level: FEATURE_LEVELS.max };
         let mut txn = Txn::new(self.clone(), &ctx);
         txn.is_foreign = request.is_foreign;
         txn.caller = Some(txn.identify(request.caller, "")?);

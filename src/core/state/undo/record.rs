@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{DecideServiceHost, FieldKind, JournalRow, Quota, TrimJournal};
 use hydrascale_types::{NodeId, UserId};
@@ -67,7 +66,7 @@ impl Txn<'_> {
     /// if the operation is not recorded.
     fn origin_of_changes(&self, op: &Op, before: &State) -> Option<(JournalRow, bool)> {
         let undoable = Undoable::of(op);
-        if self.ctx.level < LEVEL_0_2 || matches!(undoable, Undoable::No(_)) {
+        if matches!(undoable, Undoable::No(_)) {
             return None;
         }
         let is_automatic = undoable == Undoable::FollowUp;

@@ -1,7 +1,7 @@
 mod follow_ups;
 mod security;
 
-use hydrascale_machine::{FEATURE_LEVELS, LEVEL_0_2};
+use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::caller::Credential;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self, Command};
@@ -253,20 +253,13 @@ fn a_deletion_becomes_permanent_after_seven_days_of_running_time() {
 }
 
 #[test]
-fn nothing_is_recorded_before_the_upgrade_is_finalized() {
-    let mut net = tailnet();
-    apply_unchecked(&mut net, FEATURE_LEVELS.min, op::with_key(ADMIN, op::delete_node(1)));
-    assert_eq!(net.state.journal().count(), 0);
-}
-
-#[test]
 fn a_thousand_deletions_are_undone_by_one_command_and_more_by_several() {
     for (count, is_split) in [(1000, false), (3500, true)] {
         let mut net = tailnet();
         let commands = plan_undo_of_script(&mut net, count).commands;
         assert_eq!(commands.len() > 1, is_split);
         for command in commands {
-            apply_unchecked(&mut net, LEVEL_0_2, op::with_key(ADMIN, command));
+            apply_unchecked(&mut net, op::with_key(ADMIN, command));
         }
         assert_eq!(net.state.node_count() as u64, count + 2);
         assert_eq!(net.state.policy().unwrap().text, "{}");
@@ -283,10 +276,10 @@ fn plan_undo_of_script(net: &mut Tailnet, count: u64) -> UndoPlan {
             hostinfo_json: format!(r#"{{"Hostname":"host{id}"}}"#).into(),
             ..registration_with(3, 3, proof_of("ann"))
         };
-        apply_unchecked(net, LEVEL_0_2, login.into());
-        apply_unchecked(net, LEVEL_0_2, op::with_key(ADMIN, op::delete_node(id)));
+        apply_unchecked(net, login.into());
+        apply_unchecked(net, op::with_key(ADMIN, op::delete_node(id)));
     }
-    apply_unchecked(net, LEVEL_0_2, op::with_key(ADMIN, op::set_policy("{ }")));
+    apply_unchecked(net, op::with_key(ADMIN, op::set_policy("{ }")));
     let changes = Vec::from_iter(net.state.journal().map(|change| change.id));
     plan(net, ADMIN, &changes)
 }
@@ -343,8 +336,8 @@ fn reasons(plan: &UndoPlan) -> Vec<&str> {
 }
 
 /// Applies a command without reloading the state afterwards, which is slow for a large one.
-fn apply_unchecked(net: &mut Tailnet, level: u32, op: Op) -> Applied {
-    let ctx = ApplyContext { index: 0, now: net.now, level };
+fn apply_unchecked(net: &mut Tailnet, op: Op) -> Applied {
+    let ctx = ApplyContext { index: 0, now: net.now, level: FEATURE_LEVELS.max };
     let applied = net.state.apply(&ctx, &Command { op: Some(op) }).unwrap();
     assert!(!is_refused(&applied), "{:?}", applied.outcome);
     applied

@@ -1,7 +1,6 @@
 //! Links of users to other accounts: after a change of the identity provider, or for a user that was
 //! created before its first login.
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{
     DeleteNode, DestroyUser, LinkUsers, MoveNode, RefreshTokenRow, Refusal, RefusalCode,
     SetUserSuspended, UserLink,
@@ -140,14 +139,14 @@ impl Txn<'_> {
             user = self.with_account(&user, &link.provider_id)?;
             let holder = self.state.user_by_provider_id(&link.provider_id).cloned();
             let is_verified = holder.as_ref().is_some_and(|holder| holder.has_address_of(&user));
-            user.has_unverified_link |= !is_verified && self.ctx.level >= LEVEL_0_2;
+            user.has_unverified_link |= !is_verified;
             if let Some(holder) = holder {
                 self.absorb(&mut user, &holder)?;
             }
         }
         let is_revocable = has_target && user.revocable_link().is_some();
         self.put_changed_user(user);
-        if is_revocable && self.ctx.level >= LEVEL_0_2 {
+        if is_revocable {
             self.record_creation(&Entity::Link(UserId(link.user_id)), None);
         }
         Ok(())
@@ -173,8 +172,7 @@ impl Txn<'_> {
     /// before they move, while it is still known which of them each user has added.
     fn share_role(&mut self, link: &UserLink) -> Result<(), Refusal> {
         let found = self.state.user_by_provider_id(&link.provider_id).cloned();
-        if self.ctx.level >= LEVEL_0_2
-            && !link.provider_id.is_empty()
+        if !link.provider_id.is_empty()
             && let Some(holder) = found.filter(|holder| holder.id.0 != link.user_id)
         {
             let user = self.existing_user(UserId(link.user_id))?;
@@ -190,9 +188,6 @@ impl Txn<'_> {
     /// Makes nodes of linked users wait for approval if those who added them could not do so now. Call
     /// this when the user's role rises, often only at the next login, and when a node returns to its user.
     pub(crate) fn hold_nodes_beyond_creators(&mut self, nodes: &[NodeId]) {
-        if self.ctx.level < LEVEL_0_2 {
-            return;
-        }
         let mut approvals = Vec::new();
         for node in nodes.iter().filter_map(|id| self.state.node(*id)) {
             let owner = node.user_id.and_then(|id| self.state.user(id));
@@ -232,13 +227,11 @@ impl Txn<'_> {
             is_linked: true,
             ..user.clone()
         };
-        if self.ctx.level >= LEVEL_0_2 {
-            linked.remember(user);
-            self.cancel_cli_logins(user.id);
-            self.reserve_former_account(user, provider_id);
-            // The new account may be that of the approver.
-            linked.revoke_access(self.now(), |_| true);
-        }
+        linked.remember(user);
+        self.cancel_cli_logins(user.id);
+        self.reserve_former_account(user, provider_id);
+        // The new account may be that of the approver.
+        linked.revoke_access(self.now(), |_| true);
         Ok(linked)
     }
 
@@ -268,9 +261,7 @@ impl Txn<'_> {
         if user.email.is_empty() {
             user.email.clone_from(&holder.email);
         }
-        if self.ctx.level >= LEVEL_0_2 {
-            user.remember(holder);
-        }
+        user.remember(holder);
         // Without its account, the deletion leaves the account's SCIM login.
         self.put_user_row(User { provider_id: String::new(), ..holder.clone() });
         let user_id = holder.id.0;

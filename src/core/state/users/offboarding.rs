@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{
     ConfirmSecret, DecideServiceHost, DeleteNode, DeleteOauthClient, DeleteWebhook, ExpireApiKey,
     ExpirePreAuthKey, OffboardUser, Refusal, RefusalCode, RevokeNodeApproval, RevokeStolen,
@@ -20,8 +19,6 @@ const ALL: &str = "all";
 /// Entry that stands for the nodes without tags that belong to other users, and for the approvals
 /// that gave such a node its user or its address.
 const USER_NODE: &str = "user-node";
-/// Kinds of entities that 0.1.0 refuses.
-const KINDS_OF_0_2: [&str; 2] = ["access", "link"];
 
 impl State {
     /// Returns the kind by which an off-boarding decides about an entity.
@@ -81,10 +78,7 @@ impl Txn<'_> {
         let user = self.existing_user(UserId(op.user_id))?;
         self.work.add(self.state.creators.rows.len() * ITEM_STEPS);
         let choices = Choices::of(op);
-        let mut accounts = match self.ctx.level >= LEVEL_0_2 {
-            true => self.state.accounts_of(&user),
-            false => BTreeSet::from([user.id]),
-        };
+        let mut accounts = self.state.accounts_of(&user);
         let listed = self.state.leftovers_of_person(user.id, &accounts);
         // Another account stays only if it is named: handing over a kind must not leave a way back in.
         accounts.retain(|id| {
@@ -138,8 +132,7 @@ impl Txn<'_> {
         let known: std::collections::BTreeMap<_, _> = leftovers.iter().map(personal).collect();
         let revoked: BTreeSet<&String> = op.end.iter().collect();
         for text in op.end.iter().chain(&op.hand_over) {
-            let is_kind = Entity::KINDS.contains(&text.as_str())
-                && (self.ctx.level >= LEVEL_0_2 || !KINDS_OF_0_2.contains(&text.as_str()));
+            let is_kind = Entity::KINDS.contains(&text.as_str());
             if ![ALL, USER_NODE].contains(&text.as_str()) && !is_kind && !known.contains_key(text) {
                 return Err(invalid(reason::leftover_unknown(format_args!("{text:.24}"))));
             }

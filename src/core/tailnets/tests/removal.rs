@@ -1,13 +1,13 @@
 use std::collections::BTreeMap;
 
-use hydrascale_machine::{LEVEL_0_2, Row, RowWrite};
+use hydrascale_machine::{Row, RowWrite};
 use hydrascale_state::testing::{auth_key, large_router};
 
 use super::*;
 
 #[test]
 fn a_large_tailnet_disappears_at_once_and_its_rows_follow_across_restarts() {
-    let mut cluster = Cluster { level: LEVEL_0_2, ..Cluster::new() };
+    let mut cluster = Cluster::new();
     let neighbour = TailnetId(cluster.ok(FIRST, create("later", "later.example.com")));
     let user = cluster.ok(ACME, op::create_user("bob"));
     cluster.ok(ACME, auth_key("bob", user));
@@ -15,7 +15,7 @@ fn a_large_tailnet_disappears_at_once_and_its_rows_follow_across_restarts() {
         let [register, _] = large_router(device, "bob", 3800);
         cluster.ok(ACME, register);
     }
-    let ctx = ApplyContext { index: 100, now: cluster.now, level: LEVEL_0_2 };
+    let ctx = ApplyContext { index: 100, now: cluster.now, level: cluster.level };
     let mut tailnets = cluster.tailnets;
     let mut stored = BTreeMap::from_iter(tailnets.rows().map(|row| (row.key, row.value)));
     let mut next = Some((FIRST, Op::from(v1::DeleteTailnet { id: ACME.0, force: true })));

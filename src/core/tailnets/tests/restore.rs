@@ -1,6 +1,5 @@
 //! Restores of additional tailnets.
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_state::{State, Undelete};
 
 use super::*;
@@ -8,7 +7,6 @@ use super::*;
 /// Returns a cluster in which `acme` has two nodes, and the ID of the second.
 fn with_nodes() -> (Cluster, u64) {
     let mut cluster = Cluster::new();
-    cluster.level = LEVEL_0_2;
     cluster.ok(ACME, op::create_user("bob"));
     cluster.log_in(11).unwrap();
     let node = cluster.log_in(12).unwrap();

@@ -1,9 +1,8 @@
 //! Tests of the quota `stored_bytes`.
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{self, Command, Quota, QuotaValue};
+use hydrascale_state::State;
 use hydrascale_state::testing::{large_router, login, op};
-use hydrascale_state::{State, required_level};
 
 use super::{ACME, Cluster, with_node};
 
@@ -156,12 +155,10 @@ fn the_default_follows_the_quota_of_nodes() {
 }
 
 #[test]
-fn the_quota_needs_the_new_feature_level() {
-    let quotas = vec![QuotaValue { quota: Quota::StoredBytes.into(), max: 1 }];
-    let update = v1::UpdateTailnet { quotas, ..Default::default() };
-    assert_eq!(required_level(&update.into()), LEVEL_0_2);
+fn the_conversion_of_a_data_directory_ignores_the_quota() {
     let mut cluster = with_quota(1);
-    cluster.level = LEVEL_0_2 - 1;
+    assert!(cluster.apply(ACME, large_key(1)).is_err());
+    cluster.level = hydrascale_machine::CONVERTIBLE_LEVEL_MIN;
     cluster.ok(ACME, large_key(1));
 }
 
@@ -207,7 +204,6 @@ fn large_policies_do_not_displace_the_small_one_that_an_undo_needs() {
 
 fn with_quota(bytes: u64) -> Cluster {
     let mut cluster = with_node();
-    cluster.level = LEVEL_0_2;
     cluster.set_quota(Quota::StoredBytes, bytes).unwrap();
     cluster
 }

@@ -3,31 +3,29 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use hydrascale_machine::{LEVEL_0_2, Row, RowWrite};
+use hydrascale_machine::{Row, RowWrite};
 use hydrascale_state::testing::{auth_key, large_router};
 
 use super::*;
 
 #[test]
 fn a_dead_replica_leaves_the_deadlines_of_each_tailnet_to_its_own_tick() {
-    for (level, rows) in [(LEVEL_0_2, 1), (LEVEL_0_2 - 1, 5)] {
-        let mut cluster = with_two_connected_tailnets(level);
-        cluster.pass(60_000);
-        let down = v1::ReplicaDown {
-            replica_id: 7,
-            incarnation: 1,
-            last_heard_ms: None,
-            silence_ms: Some(50_000),
-        };
-        assert_eq!(writes(&mut cluster, FIRST, down.into()).len(), rows);
-        finish(&mut cluster);
-        assert!(cluster.tailnets.iter().all(|tailnet| tailnet.map_streams().count() == 0));
-    }
+    let mut cluster = with_two_connected_tailnets();
+    cluster.pass(60_000);
+    let down = v1::ReplicaDown {
+        replica_id: 7,
+        incarnation: 1,
+        last_heard_ms: None,
+        silence_ms: Some(50_000),
+    };
+    assert_eq!(writes(&mut cluster, FIRST, down.into()).len(), 1);
+    finish(&mut cluster);
+    assert!(cluster.tailnets.iter().all(|tailnet| tailnet.map_streams().count() == 0));
 }
 
 #[test]
 fn tailnets_that_are_removed_together_lose_their_rows_in_separate_entries() {
-    let mut cluster = with_two_connected_tailnets(LEVEL_0_2);
+    let mut cluster = with_two_connected_tailnets();
     for id in [2, 3] {
         cluster.ok(FIRST, v1::DeleteTailnet { id, force: false });
     }
@@ -40,7 +38,7 @@ fn tailnets_that_are_removed_together_lose_their_rows_in_separate_entries() {
 
 #[test]
 fn a_revocation_continues_in_a_cluster_that_is_restored_from_a_backup() {
-    let mut cluster = Cluster { level: LEVEL_0_2, ..Cluster::new() };
+    let mut cluster = Cluster::new();
     let user_id = cluster.ok(ACME, op::create_user("bob"));
     let key = cluster.ok(ACME, auth_key("bob", user_id));
     for op in (1..=20).flat_map(|id| large_router(ACME.object_ids().start + id, "bob", 1024)) {
@@ -64,8 +62,8 @@ fn a_revocation_continues_in_a_cluster_that_is_restored_from_a_backup() {
 }
 
 /// Each additional tailnet has one node, with a map stream on replica 7.
-fn with_two_connected_tailnets(level: u32) -> Cluster {
-    let mut cluster = Cluster { level, ..Cluster::new() };
+fn with_two_connected_tailnets() -> Cluster {
+    let mut cluster = Cluster::new();
     cluster.ok(FIRST, op::replica_up(7, 1));
     let other = TailnetId(cluster.ok(FIRST, create("other", "other.example.com")));
     for (id, device) in [(ACME, 50), (other, 51)] {

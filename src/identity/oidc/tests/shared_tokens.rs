@@ -68,7 +68,6 @@ async fn a_login_that_fails_after_the_exchange_suspends_no_user() {
 /// Returns two tailnets. The user has joined the first one.
 async fn start() -> (Portal, Portal) {
     let mut first = Portal::new("refresh_interval: 1h").await;
-    first.sso.cluster.finalize_upgrade().await.unwrap();
     first.provider.lock().only_token = Some(0);
     first.join().await;
     let second = first.add_tailnet("acme").await;

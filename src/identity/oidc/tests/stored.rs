@@ -64,7 +64,6 @@ async fn a_candidate_that_fails_leaves_the_provider_in_effect_alone() {
 async fn a_running_replica_follows_the_stored_provider_unless_its_file_has_one() {
     let portal = Portal::new("").await;
     let cluster = &portal.sso.cluster;
-    cluster.finalize_upgrade().await.unwrap();
     let of_file = Reloadable::from(file(""));
     let key = Arc::clone(&portal.sso.noise_key);
     let mut tasks = JoinSet::new();

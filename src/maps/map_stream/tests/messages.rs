@@ -190,7 +190,6 @@ async fn a_home_relay_that_was_sent_without_a_leader_and_never_committed_is_take
 async fn a_restored_node_is_made_to_connect_to_its_home_relay_once() {
     let mut replica = Replica::with_nodes(1).await;
     let cluster = replica.cluster.clone();
-    cluster.finalize_upgrade().await.unwrap();
     let policy = r#"{"derpMap": {"OmitDefaultRegions": true, "Regions":
         {"7": {"RegionName": "Oslo", "Nodes": [{"Name": "a", "HostName": "b"}]}}}}"#;
     cluster.ok(op::set_policy(policy)).await;

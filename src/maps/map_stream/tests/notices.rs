@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use hydrascale_netmap::FeatureConfig;
+use hydrascale_state::settings::{Setting, Settings};
 use hydrascale_types::Release;
 use hydrascale_types::tailcfg::Severity;
 
@@ -11,8 +11,8 @@ use super::*;
 
 const DAY: Duration = Duration::from_hours(24);
 
-fn streams_with(replica: &Replica, features: FeatureConfig) -> (MapStreams, Arc<AtomicI64>) {
-    let config = NetmapConfig { features, ..NetmapConfig::default() };
+fn streams_with_clock(replica: &Replica) -> (MapStreams, Arc<AtomicI64>) {
+    let config = NetmapConfig::default();
     let time = Arc::new(AtomicI64::new(NOW.unix_ms()));
     let read = Arc::clone(&time);
     let clock = move || Timestamp::from_unix_ms(read.load(Ordering::Relaxed));
@@ -31,12 +31,16 @@ async fn titles(frames: &mut mpsc::Receiver<Bytes>) -> Vec<String> {
 #[tokio::test(start_paused = true)]
 async fn a_client_is_told_once_about_the_release_that_it_is_below() {
     let mut replica = Replica::with_nodes(1).await;
-    let features = FeatureConfig {
+    let wanted = Settings {
         minimum_release: Release::parse("1.90"),
         recommended_release: Release::parse("1.102.5"),
-        ..FeatureConfig::default()
+        ..Settings::default()
     };
-    let (streams, _) = streams_with(&replica, features);
+    for setting in [Setting::MinimumRelease, Setting::RecommendedRelease] {
+        let change = op::change_setting(setting.key(), Some(wanted.get(setting)));
+        replica.cluster.propose(change).await.unwrap();
+    }
+    let (streams, _) = streams_with_clock(&replica);
     let of = |version| StreamRequest { release: Release::parse(version), ..request(NodeId(1)) };
     for (port, (version, expected)) in (1..).zip([
         ("1.88.9", &["Update required"][..]),
@@ -57,8 +61,7 @@ async fn a_client_is_told_once_about_the_release_that_it_is_below() {
 #[tokio::test(start_paused = true)]
 async fn an_idle_client_is_warned_once_before_its_key_expires_until_the_key_is_extended() {
     let mut replica = Replica::with_nodes(1).await;
-    let features = FeatureConfig { expiry_warning: 7 * DAY, ..FeatureConfig::default() };
-    let (streams, time) = streams_with(&replica, features);
+    let (streams, time) = streams_with_clock(&replica);
     let mut frames = replica.stream_on(&streams, request(NodeId(1)), 64);
     let expire_after = |days: u32| {
         replica.cluster.propose(op::set_expiry(1, Some(NOW.saturating_add(days * DAY).unix_ms())))
@@ -80,7 +83,7 @@ async fn an_idle_client_is_warned_once_before_its_key_expires_until_the_key_is_e
 #[tokio::test(start_paused = true)]
 async fn a_router_is_warned_while_its_shields_are_up() {
     let mut replica = Replica::with_nodes(1).await;
-    let (streams, _) = streams_with(&replica, FeatureConfig::default());
+    let (streams, _) = streams_with_clock(&replica);
     let mut frames = replica.stream_on(&streams, request(NodeId(1)), 64);
     let report = |is_up: bool| {
         let hostinfo = format!(r#"{{"RoutableIPs":["10.1.0.0/16"],"ShieldsUp":{is_up}}}"#);
@@ -99,7 +102,7 @@ async fn a_router_is_warned_while_its_shields_are_up() {
 async fn a_node_with_funnel_is_told_when_the_policy_or_the_ingress_fails_it() {
     const FAILS: &str = "Funnel does not work";
     let mut replica = Replica::with_nodes(2).await;
-    let (streams, _) = streams_with(&replica, FeatureConfig::default());
+    let (streams, _) = streams_with_clock(&replica);
     let mut frames = replica.stream_on(&streams, request(NodeId(1)), 64);
     let _ingress = replica.stream_on(&streams, request(NodeId(2)), 64);
     assert_eq!(titles(&mut frames).await, [""; 0]);

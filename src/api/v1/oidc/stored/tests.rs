@@ -11,12 +11,6 @@ use serde_json::{Value, json};
 
 use crate::testing::TestTailnet;
 
-async fn upgraded() -> TestTailnet {
-    let tailnet = TestTailnet::new().await;
-    tailnet.cluster.finalize_upgrade().await.unwrap();
-    tailnet
-}
-
 fn provider(issuer: &str, secret: &str) -> Value {
     let settings = json!({"issuer": issuer, "client_id": "vpn"});
     json!({"settings": settings, "clientSecret": secret, "allowAll": true})
@@ -50,7 +44,7 @@ async fn sign_in_as_ann(tailnet: &TestTailnet, test: &Value) {
 #[tokio::test]
 async fn the_tester_becomes_the_owner_and_is_not_created_twice() {
     for has_local_user in [false, true] {
-        let tailnet = upgraded().await;
+        let tailnet = TestTailnet::new().await;
         if has_local_user {
             tailnet.propose(op::create_user("ann")).await;
         }
@@ -63,7 +57,7 @@ async fn the_tester_becomes_the_owner_and_is_not_created_twice() {
 
 #[tokio::test]
 async fn a_chosen_name_does_not_take_over_the_user_of_another_person() {
-    let tailnet = upgraded().await;
+    let tailnet = TestTailnet::new().await;
     let other = CreateUser {
         name: "ann".to_owned(),
         email: "ann.lee@a.example".to_owned(),
@@ -78,7 +72,7 @@ async fn a_chosen_name_does_not_take_over_the_user_of_another_person() {
 
 #[tokio::test]
 async fn the_client_secret_is_unreadable_and_stays_with_its_issuer() {
-    let tailnet = upgraded().await;
+    let tailnet = TestTailnet::new().await;
     let key = WebhookOptions::for_tests().noise_key;
     for (issuer, sent, expected) in [
         ("https://id", "top-secret", "top-secret"),
@@ -101,7 +95,7 @@ async fn the_client_secret_is_unreadable_and_stays_with_its_issuer() {
 
 #[tokio::test]
 async fn unsafe_or_misspelled_settings_get_no_test_link() {
-    let tailnet = upgraded().await;
+    let tailnet = TestTailnet::new().await;
     for (key, value, allow_all, error) in [
         ("issuer", "https://id", false, "anyone with an account"),
         ("issuer", "https://accounts.google.com/", true, "anyone with an account"),
@@ -120,15 +114,8 @@ async fn unsafe_or_misspelled_settings_get_no_test_link() {
 }
 
 #[tokio::test]
-async fn no_provider_is_tested_before_the_upgrade_is_finalized() {
-    let tailnet = TestTailnet::new().await;
-    let body = Some(provider("https://id", "hush"));
-    assert_eq!(tailnet.call("POST", "/oidc/provider/test", body).await.0, 409);
-}
-
-#[tokio::test]
 async fn an_import_cannot_replace_the_key_of_the_secret_and_new_keys_discard_the_provider() {
-    let tailnet = upgraded().await;
+    let tailnet = TestTailnet::new().await;
     set(&tailnet, provider("https://id", "hush")).await;
     let mut state = State::clone(&tailnet.cluster.state());
     assert_eq!(state.noise_key_dependent(), Some("a stored identity provider"));
@@ -138,7 +125,7 @@ async fn an_import_cannot_replace_the_key_of_the_secret_and_new_keys_discard_the
 
 #[tokio::test]
 async fn revoking_someone_who_may_have_set_the_provider_says_that_it_stays() {
-    let tailnet = upgraded().await;
+    let tailnet = TestTailnet::new().await;
     set(&tailnet, provider("https://id", "hush")).await;
     tailnet.propose(op::api_key(1, None, &["cluster:secrets"])).await;
     tailnet.propose(op::api_key(2, None, &["all"])).await;
@@ -155,7 +142,7 @@ async fn revoking_someone_who_may_have_set_the_provider_says_that_it_stays() {
 
 #[tokio::test]
 async fn another_account_than_the_confirmed_one_does_not_become_the_owner() {
-    let tailnet = upgraded().await;
+    let tailnet = TestTailnet::new().await;
     let test = tailnet.ok("POST", "/oidc/provider/test", provider("https://id", "hush")).await;
     sign_in_as_ann(&tailnet, &test).await;
     let tested = json!({"testId": test["id"], "owner": "https://id/2"});
@@ -166,7 +153,7 @@ async fn another_account_than_the_confirmed_one_does_not_become_the_owner() {
 
 #[tokio::test]
 async fn a_slow_test_login_does_not_revert_the_change_of_someone_else() {
-    let tailnet = upgraded().await;
+    let tailnet = TestTailnet::new().await;
     for (other_secret, expected) in [(Some("first"), 409), (Some("rotated"), 409), (None, 200)] {
         let (_, status) = tailnet.call("GET", "/oidc", None).await;
         let test = tailnet.ok("POST", "/oidc/provider/test", provider("https://id", "")).await;

@@ -6,7 +6,7 @@
 //! | level | the feature level that the cluster needs | `by(f)`, with `fn f(&Message) -> u32` |
 //! | place | [`Place`] | |
 //! | phase | [`Phase`] | |
-//! | right | [`Right`] | `by(f)`, with `fn f(&Message, level: u32) -> Right` |
+//! | right | [`Right`] | `by(f)`, with `fn f(&Message) -> Right` |
 //! | queue | [`Queue`] | `by(f)`, with `fn f(&Message) -> Queue` |
 //! | savepoint | [`SavepointUse`] | |
 //! | undo | [`Undoable`] | `by(f)`, with `fn f(&Message) -> Undoable` |
@@ -97,10 +97,14 @@ pub enum Undoable {
     FollowUp,
 }
 
-/// Evaluates a cell: calls the function in `by(..)` with the arguments, or returns the value.
+/// Evaluates a cell: calls the function in `by(..)` with the message, or returns the value.
 macro_rules! cell {
-    (by($function:expr); $($argument:ident),+) => { $function($($argument),+) };
-    ($value:expr; $($argument:ident),+) => { $value };
+    (by($function:expr); $message:ident) => {
+        $function($message)
+    };
+    ($value:expr; $message:ident) => {
+        $value
+    };
 }
 
 /// Defines one exhaustive match over `Op` for each column.
@@ -116,8 +120,7 @@ macro_rules! commands {
         $undo:ident $(($undo_argument:expr))?;
     )*) => {
         impl Txn<'_> {
-            /// Calls the handler of an operation, without any checks.
-            pub(crate) fn call_handler(&mut self, op: &Op) -> OpResult {
+            pub(super) fn call_current_handler(&mut self, op: &Op) -> OpResult {
                 match op {
                     $(Op::$message(message) => self.$handler(message),)*
                 }
@@ -149,12 +152,10 @@ macro_rules! commands {
         }
 
         impl Right {
-            /// Returns the permission that an operation needs at the cluster's feature level.
-            pub(crate) fn of(op: &Op, level: u32) -> Self {
+            /// Returns the permission that an operation needs.
+            pub(crate) fn of(op: &Op) -> Self {
                 match op {
-                    $(Op::$message(_message) => {
-                        cell!($right $(($right_argument))?; _message, level)
-                    })*
+                    $(Op::$message(_message) => cell!($right $(($right_argument))?; _message),)*
                 }
             }
         }

@@ -1,3 +1,4 @@
+use hydrascale_machine::CONVERTIBLE_LEVEL_MIN;
 use hydrascale_proto::state::v1::{self, Command};
 
 use super::*;
@@ -17,9 +18,9 @@ fn a_batch_of_expensive_operations_takes_several_entries() {
 }
 
 #[test]
-fn a_batch_runs_to_its_end_below_the_feature_level() {
+fn the_conversion_of_a_data_directory_runs_a_batch_to_its_end() {
     let mut net = Tailnet::builder().user("alice").build();
-    let ctx = ApplyContext { index: net.index + 1, now: net.now, level: LEVEL_0_2 - 1 };
+    let ctx = ApplyContext { index: net.index + 1, now: net.now, level: CONVERTIBLE_LEVEL_MIN };
     let op = Some(v1::Batch { commands: routers(12) }.into());
     net.state.apply(&ctx, &Command { op }).unwrap();
     assert_eq!(net.state.node_count(), 12);

@@ -99,7 +99,6 @@ fn node(region: RegionId, relay: &Relay) -> DerpNode {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_machine::LEVEL_0_2;
     use hydrascale_proto::state::v1::{DrainReplica, ReplicaStopping, ReplicaUp, SetRelaySilent};
     use hydrascale_types::tailcfg::DerpMap;
 
@@ -172,10 +171,10 @@ mod tests {
         assert_eq!(orders(&net), "123 231 312");
     }
 
-    /// Starts a replica whose program has this feature level. Returns the regions that clients redial.
-    fn start(net: &mut Tailnet, id: u64, incarnation: u64, level_max: u32) -> Vec<u16> {
+    /// Starts a replica. Returns the regions that clients redial.
+    fn start(net: &mut Tailnet, id: u64, incarnation: u64) -> Vec<u16> {
         let before = net.state.derp_map().regions.unwrap();
-        net.ok(ReplicaUp { level_max, ..replica(id, incarnation) });
+        net.ok(replica(id, incarnation));
         let after = net.state.derp_map().regions.unwrap();
         before.keys().filter(|id| before[*id] != after[*id]).map(|id| id.0).collect()
     }
@@ -184,22 +183,12 @@ mod tests {
     fn clients_leave_the_stand_in_once_after_a_short_restart() {
         let mut net = Tailnet::new();
         for id in 1..=3 {
-            start(&mut net, id, 1, LEVEL_0_2);
+            start(&mut net, id, 1);
         }
-        assert_eq!(start(&mut net, 3, 2, LEVEL_0_2), [902]);
-        assert!(start(&mut net, 3, 2, LEVEL_0_2).is_empty(), "announced again");
+        assert_eq!(start(&mut net, 3, 2), [902]);
+        assert!(start(&mut net, 3, 2).is_empty(), "announced again");
         set_silent(&mut net, 3, true);
-        assert!(start(&mut net, 3, 3, LEVEL_0_2).is_empty(), "not steady yet");
-    }
-
-    #[test]
-    fn regions_keep_their_definitions_until_the_last_replica_is_upgraded() {
-        let mut net = Tailnet::new();
-        for id in 1..=2 {
-            start(&mut net, id, 1, LEVEL_0_2 - 1);
-        }
-        assert!(start(&mut net, 1, 2, LEVEL_0_2).is_empty());
-        assert_eq!(start(&mut net, 2, 2, LEVEL_0_2), [900, 901]);
+        assert!(start(&mut net, 3, 3).is_empty(), "not steady yet");
     }
 
     #[test]

@@ -21,10 +21,13 @@ impl Txn<'_> {
     /// Records that a replica started or is reachable again. The map streams of its earlier
     /// incarnations ended, at the latest now.
     pub(crate) fn replica_up(&mut self, op: &ReplicaUp) -> OpResult {
+        names::check_text(&op.name)?;
+        names::check_text(&op.version)?;
+        self.announce_replica(op, String::new())
+    }
+
+    pub(crate) fn announce_replica(&mut self, op: &ReplicaUp, config_digest: String) -> OpResult {
         let id = ReplicaId(op.replica_id);
-        for text in [&op.name, &op.version, &op.config_digest] {
-            names::check_text(text)?;
-        }
         let old = self.state.replicas.get(&id).map(|replica| (**replica).clone());
         if let Some(old) = &old {
             check_successor(old, op.incarnation)?;
@@ -43,7 +46,7 @@ impl Txn<'_> {
             name: op.name.clone(),
             version: op.version.clone(),
             levels: (op.level_min, op.level_max),
-            config_digest: op.config_digest.clone(),
+            config_digest,
             config: op.config.clone(),
             retired_relay: retired.filter(|_| relay.is_none()),
             relay,

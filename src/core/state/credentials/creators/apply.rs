@@ -267,8 +267,7 @@ fn parse_caller(state: &State, name: &str) -> (Option<Entity>, Option<UserId>) {
 impl State {
     /// Returns the writes that add the creators and the reservations that an older backup lacks.
     pub fn adopt_older_rows(&self) -> Vec<RowWrite> {
-        let ctx = ApplyContext { index: 0, now: Timestamp::default(), level: 0 };
-        let mut txn = Txn::new(self.clone(), &ctx);
+        let mut txn = Txn::outside_log(self.clone(), Timestamp::default());
         // Creators come before what they can have created.
         let mut clients = Vec::from_iter(self.oauth_clients());
         clients.sort_by_key(|client| client.created_at_ms);

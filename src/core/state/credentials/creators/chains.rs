@@ -5,7 +5,6 @@
 
 use std::time::Duration;
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{CreatorRow, Refusal, RefusalCode};
 
 use crate::apply::result::refuse;
@@ -25,8 +24,7 @@ const EXAMINED_MAX: usize = 2 * LINKS_MAX;
 impl Txn<'_> {
     /// Returns `CreatorRow::created_at_ms` for a new row; zero if its creator's row always stays.
     pub(super) fn time_in_chain(&self, entity: &Entity, creator: Option<&Entity>) -> i64 {
-        let is_needed = self.ctx.level >= LEVEL_0_2
-            && matches!(entity, Entity::ApiKey(_) | Entity::Client(_))
+        let is_needed = matches!(entity, Entity::ApiKey(_) | Entity::Client(_))
             && creator
                 .is_some_and(|creator| self.state.lineage(creator).nth(FIRST_ROWS_KEPT).is_some());
         if is_needed { self.now().unix_ms() } else { 0 }
@@ -34,7 +32,7 @@ impl Txn<'_> {
 
     /// Makes room in the caller's chain for another credential, or refuses it.
     pub(crate) fn shorten_chain(&mut self) -> Result<(), Refusal> {
-        let Some(caller) = self.caller_entity().filter(|_| self.ctx.level >= LEVEL_0_2) else {
+        let Some(caller) = self.caller_entity() else {
             return Ok(());
         };
         let depth = self.state.lineage(caller).take(EXAMINED_MAX).count();

@@ -2,7 +2,6 @@
 //! not part of a change.
 
 use bytes::Bytes;
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{
     CreateOauthClient, CreateOauthToken, DeleteOauthClient, OauthClientRow, OauthTokenRow, Refusal,
     RefusalCode, RotateClientSecret, Trust, UpdateOauthClient,
@@ -147,7 +146,7 @@ impl Txn<'_> {
     /// In a full tailnet, deletes an expired token, or else the oldest one of this client.
     fn make_room_for_token(&mut self, client_id: &str) {
         let total = self.state.oauth_tokens.len();
-        if self.ctx.level < LEVEL_0_2 || self.state.is_first() || total < TAILNET_TOKENS_MAX {
+        if self.state.is_first() || total < TAILNET_TOKENS_MAX {
             return;
         }
         self.work.add(total);
@@ -293,7 +292,11 @@ mod tests {
     #[test]
     fn an_additional_tailnet_cannot_pile_up_tokens_for_one_revocation() {
         let net = Tailnet::new();
-        let ctx = crate::ApplyContext { index: 100, now: net.now, level: LEVEL_0_2 };
+        let ctx = crate::ApplyContext {
+            index: 100,
+            now: net.now,
+            level: hydrascale_machine::FEATURE_LEVELS.max,
+        };
         let mut txn = Txn::new(net.state.clone(), &ctx);
         txn.state.point_to(&net.state, &std::sync::Arc::default());
         for id in 0..160 {

@@ -1,7 +1,6 @@
 //! Tags of access tokens. A token with several tags refers to them by their positions in its
 //! client's list, so its size does not depend on their length.
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{OauthClientRow, OauthTokenRow};
 
 use crate::apply::txn::Txn;
@@ -21,8 +20,7 @@ pub fn token_tags<'a>(
 impl Txn<'_> {
     /// Stores a new token, with positions in place of its client's tags.
     pub(super) fn put_new_token(&mut self, mut token: OauthTokenRow) {
-        if self.ctx.level >= LEVEL_0_2
-            && token.tags.len() > 1
+        if token.tags.len() > 1
             && let Some(client) = self.state.oauth_client(&token.client_id)
         {
             token.client_tags =

@@ -1,6 +1,5 @@
 //! DNS records that clients get in addition to the names of the nodes.
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{
     AddDnsRecord, DeleteDnsRecords, Refusal, RefusalCode, ReserveNames, SetExtraRecords,
 };
@@ -35,7 +34,7 @@ impl Txn<'_> {
 
     pub(crate) fn add_dns_record(&mut self, op: &AddDnsRecord) -> OpResult {
         let bytes = op.name.len() + op.kind.len() + op.value.len();
-        if self.ctx.level >= LEVEL_0_2 && bytes > RECORD_BYTES_MAX {
+        if bytes > RECORD_BYTES_MAX {
             return Err(invalid(reason::text_too_long(bytes, RECORD_BYTES_MAX)));
         }
         let record =

@@ -3,7 +3,6 @@
 
 use std::cmp::Reverse;
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{
     ApproveLogin, LogoutNode, Refusal, RefusalCode, RejectLogin, StartLogin,
 };
@@ -102,7 +101,7 @@ impl Txn<'_> {
                 reason::login_approved(&op.auth_id, node),
             ));
         }
-        if self.ctx.level >= LEVEL_0_2 && self.state.is_superseded(&login) {
+        if self.state.is_superseded(&login) {
             return Err(refuse(RefusalCode::Precondition, reason::login_superseded(&op.auth_id)));
         }
         if timestamp(op.expires_at_ms).is_some_and(|at| at <= self.now()) {
@@ -142,9 +141,6 @@ impl Txn<'_> {
     /// Deletes the undecided logins of a device that has logged in. Their approval would replace
     /// the node key that the client now uses.
     pub(crate) fn close_logins_of(&mut self, machine_key: MachineKey) {
-        if self.ctx.level < LEVEL_0_2 {
-            return;
-        }
         let undecided: Vec<String> = self
             .state
             .logins_of(machine_key)

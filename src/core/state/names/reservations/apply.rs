@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{
     Holder, PolicyReferences, PolicyReferencesRow, Refusal, RefusalCode, ReleaseName,
     ReservationRow, SetPolicyReferences,
@@ -195,7 +194,7 @@ impl Txn<'_> {
     fn pin_other_spellings(&mut self, address: &str, former: &User) {
         let is_used = !self.state.has_policy_references()
             || self.state.references_to(&Name::user(address)).policy;
-        if self.ctx.level < LEVEL_0_2 || !is_used {
+        if !is_used {
             return;
         }
         let holders = Vec::from_iter(self.state.indexed_users().with_email(address).cloned());
@@ -220,7 +219,7 @@ impl Txn<'_> {
     /// change of the provider reserves one for every user. The quota `stored_bytes` limits them.
     fn needs_room_for(&self, name: &str) -> bool {
         let rows = &self.state.registry.reservations;
-        let counts = |text: &str| self.ctx.level < LEVEL_0_2 || !text.starts_with("account:");
+        let counts = |text: &str| !text.starts_with("account:");
         if rows.len() < RESERVATIONS_MAX || !counts(name) {
             return false;
         }
@@ -302,13 +301,9 @@ impl Txn<'_> {
             .filter(|tag| !references.defines_all_tags && !defined.contains(tag));
         let mut retired_tags = Vec::from_iter(retired.cloned());
         retired_tags.drain(..retired_tags.len().saturating_sub(RETIRED_TAGS_MAX));
-        let mut stored = references.clone();
-        if self.ctx.level < LEVEL_0_2 {
-            stored.regrouped.clear();
-        }
         let row = PolicyReferencesRow {
             policy_version: self.state.current_policy_version(),
-            references: Some(stored),
+            references: Some(references.clone()),
             retired_tags,
         };
         self.put(row);

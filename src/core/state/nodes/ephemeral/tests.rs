@@ -68,16 +68,6 @@ fn a_node_that_has_moved_does_not_wait_for_its_former_replica() {
     assert_deleted_after(&mut net, TIMEOUT_MS);
 }
 
-#[test]
-fn the_timer_does_not_pause_at_an_older_feature_level() {
-    let mut net = connected();
-    net.ok(op::replica_down(1, 1));
-    net.pass(TIMEOUT_MS);
-    let ctx = ApplyContext { index: net.index + 1, now: net.now, level: LEVEL_0_2 - 1 };
-    net.state.apply(&ctx, &Command { op: Some(op::tick()) }).unwrap();
-    assert!(net.state.node(NODE).is_none());
-}
-
 /// Creates two replicas, and an ephemeral node with a map stream at the first one.
 fn connected() -> Tailnet {
     let mut net = Tailnet::new();

@@ -28,7 +28,7 @@ impl Txn<'_> {
         {
             return Err(refuse(RefusalCode::Precondition, reason::map_stream_outdated(node_id)));
         }
-        let no = MapStreamNo { index: self.ctx.index, position: self.position };
+        let no = MapStreamNo { index: self.index, position: self.position };
         let previous = self.state.map_stream(node_id);
         let replaces_open = previous.is_some_and(|stream| self.state.is_stream_open(stream));
         let processes = previous.map(|stream| stream.processes).unwrap_or_default();

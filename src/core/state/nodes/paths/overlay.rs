@@ -12,8 +12,7 @@ impl State {
     /// netmaps.
     #[must_use]
     pub fn with_paths(&self, reports: &[Arc<PathReport>], now: Timestamp) -> Self {
-        let ctx = ApplyContext { index: 0, now: Timestamp::from_unix_ms(i64::MAX), level: 0 };
-        let mut txn = Txn::new(self.clone(), &ctx);
+        let mut txn = Txn::outside_log(self.clone(), Timestamp::from_unix_ms(i64::MAX));
         for report in reports {
             if let Some(node) = report.target(&txn.state)
                 && node.has_access(self.effective_now(now))

@@ -1,4 +1,4 @@
-use hydrascale_machine::{LEVEL_0_2, RowWrite};
+use hydrascale_machine::{CONVERTIBLE_LEVEL_MIN, RowWrite};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::refresh_user::Answer;
 use hydrascale_proto::state::v1::{self, Command};
@@ -6,6 +6,7 @@ use hydrascale_proto::state::v1::{self, Command};
 use super::*;
 use crate::testing::{START, Tailnet, auth_key, done_id, is_refused, large_router, op, refusal};
 use crate::{Applied, ApplyContext};
+use hydrascale_machine::FEATURE_LEVELS;
 
 /// State without the checks of the test tailnet, which reload all rows after each command.
 struct Routers(State);
@@ -23,7 +24,7 @@ impl Routers {
     }
 
     fn apply(&mut self, op: impl Into<Op>) -> Applied {
-        self.apply_at(LEVEL_0_2, op.into())
+        self.apply_at(FEATURE_LEVELS.max, op.into())
     }
 
     fn apply_at(&mut self, level: u32, op: Op) -> Applied {
@@ -33,7 +34,7 @@ impl Routers {
 
     /// Applies an operation, and returns its steps, including those of its elections.
     fn steps(&mut self, now: Timestamp, op: impl Into<Op>) -> u64 {
-        let ctx = ApplyContext { index: 100, now, level: LEVEL_0_2 };
+        let ctx = ApplyContext { index: 100, now, level: FEATURE_LEVELS.max };
         let mut txn = Txn::new(self.0.clone(), &ctx);
         let result = txn.run_step("", |txn, _| txn.dispatch(&op.into()));
         assert!(matches!(result, v1::outcome::Result::Done(_)), "{result:?}");
@@ -103,13 +104,13 @@ fn suspending_the_user_of_180_large_routers_does_not_stall_the_log() {
 }
 
 #[test]
-fn a_continued_revocation_ends_like_one_below_the_feature_level() {
+fn a_continued_revocation_ends_like_one_without_a_work_limit() {
     let start = Routers::new(30, 1024).0;
     let offboard =
         v1::OffboardUser { user_id: 1, end: vec!["all".to_owned()], ..Default::default() };
     for op in [op::suspend(1, true), revoke_key_of_alice().into(), offboard.into()] {
         let mut at_once = Routers(start.clone());
-        at_once.apply_at(LEVEL_0_2 - 1, op.clone());
+        at_once.apply_at(CONVERTIBLE_LEVEL_MIN, op.clone());
         let mut continued = Routers(start.clone());
         continued.apply(op);
         assert!(continued.0.nodes().any(|node| node.is_pending));
@@ -199,7 +200,7 @@ fn large_routers_whose_keys_expire_together_have_their_elections_in_several_entr
     for id in 1..=40 {
         net.apply(op::set_expiry(id, Some(now.unix_ms())));
     }
-    let ctx = ApplyContext { index: 101, now, level: LEVEL_0_2 };
+    let ctx = ApplyContext { index: 101, now, level: FEATURE_LEVELS.max };
     for has_more in [true, false] {
         net.0.apply(&ctx, &Command { op: Some(op::tick()) }).unwrap();
         assert_eq!(net.0.nodes().any(|node| node.is_pending), has_more);
@@ -224,7 +225,7 @@ fn failed_probes_of_many_large_routers_take_several_rounds() {
 fn a_pending_withdrawal_does_not_undo_a_later_approval() {
     let mut net = Routers::new(1, 4);
     net.apply(op::api_key(1, None, &["devices:core", "user:1"]));
-    let ctx = ApplyContext { index: 100, now: START, level: LEVEL_0_2 };
+    let ctx = ApplyContext { index: 100, now: START, level: FEATURE_LEVELS.max };
     let mut txn = Txn::new(net.0.clone(), &ctx);
     txn.work.spend_all();
     txn.revoke_entities(&[Entity::Approval(NodeId(1), crate::Approval::Device)]).unwrap();
@@ -278,7 +279,7 @@ fn an_election_does_not_compare_all_routers_of_all_subnets() {
     let mut net = Routers::new(79, 1024);
     net.apply(op::replica_up(1, 1));
     net.apply(op::open_stream(70, 1, 1));
-    let ctx = ApplyContext { index: 100, now: START, level: LEVEL_0_2 };
+    let ctx = ApplyContext { index: 100, now: START, level: FEATURE_LEVELS.max };
     let mut txn = Txn::new(net.0.clone(), &ctx);
     txn.announce_routes(NodeId(1));
     txn.elect_primaries(&net.0);

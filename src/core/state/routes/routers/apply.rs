@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{RouterRow, SetRouterHealth};
 use hydrascale_types::{NodeId, Timestamp};
 use ipnet::IpNet;
@@ -55,7 +54,7 @@ impl Txn<'_> {
                     || node_change.online
                     || node_change.expiry
                     || is_retagged
-                    || node_change.attributes && self.ctx.level >= LEVEL_0_2
+                    || node_change.attributes
             })
             .map(|(id, _)| *id)
             .collect();
@@ -123,7 +122,7 @@ impl Txn<'_> {
     /// Keeps the current primary unless another router has a better health or priority.
     pub(super) fn elect(&mut self, subnets: BTreeSet<IpNet>, before: &State) {
         let mut ranks = BTreeMap::new();
-        let mut scans_left = if self.ctx.level >= LEVEL_0_2 { SCANNED_MAX } else { usize::MAX };
+        let mut scans_left = SCANNED_MAX;
         let mut best_online = None;
         let mut has_unknown_primary = false;
         for &prefix in &subnets {
@@ -226,11 +225,11 @@ impl Txn<'_> {
         }
     }
 
-    /// Copies the priority to the router's row, whose readers do not know the feature level.
+    /// Copies the priority to the router's row, from which elections read it.
     fn store_priority(&mut self, id: NodeId) {
         let row = self.state.router_row(id);
         let priority = self.state.node(id).map_or(0, |node| u32::from(node.router_priority()));
-        if self.ctx.level >= LEVEL_0_2 && row.priority != priority {
+        if row.priority != priority {
             self.put(RouterRow { priority, ..row });
             self.announce_routes(id);
         }
@@ -238,10 +237,9 @@ impl Txn<'_> {
 
     fn delays_failback(&self, id: NodeId, failbacks: &mut Failbacks) -> bool {
         let mut subnets = self.state.node(id).into_iter().flat_map(|node| node.subnets());
-        self.ctx.level >= LEVEL_0_2
-            && subnets.any(|prefix| {
-                *failbacks.entry(prefix).or_insert_with(|| self.state.has_failback(prefix))
-            })
+        subnets.any(|prefix| {
+            *failbacks.entry(prefix).or_insert_with(|| self.state.has_failback(prefix))
+        })
     }
 
     /// Forgets the failures of the routers in the region of a replica that has returned. Their site
@@ -292,21 +290,4 @@ mod tests {
     use super::*;
     use crate::ApplyContext;
     use crate::testing::{Tailnet, op};
-
-    #[test]
-    fn a_priority_has_no_effect_below_its_feature_level() {
-        let mut net = Tailnet::builder().user("alice").nodes(2).build();
-        net.start_replica(1);
-        for id in [1, 2].map(NodeId) {
-            net.report(id, r#"{"RoutableIPs": ["10.0.0.0/8"]}"#);
-            net.connect(id, 1);
-            net.set_routes(id, &["10.0.0.0/8"]);
-        }
-        for (level, primary) in [(LEVEL_0_2 - 1, 1), (LEVEL_0_2, 2)] {
-            let mut state = net.state.clone();
-            let ctx = ApplyContext { index: net.index + 1, now: net.now, level };
-            state.apply(&ctx, &Command { op: Some(op::set_router_priority(2, 1)) }).unwrap();
-            assert_eq!(state.primary_router("10.0.0.0/8".parse().unwrap()), Some(NodeId(primary)));
-        }
-    }
 }

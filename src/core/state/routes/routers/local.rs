@@ -41,8 +41,7 @@ impl State {
     /// Returns this state with the primaries that follow from `health`. The result is only for netmaps.
     #[must_use]
     pub fn with_local_health(&self, health: &LocalHealth) -> Self {
-        let ctx = ApplyContext { index: 0, now: Timestamp::default(), level: 0 };
-        let mut txn = Txn::new(self.clone(), &ctx);
+        let mut txn = Txn::outside_log(self.clone(), Timestamp::default());
         let mut subnets = BTreeSet::new();
         for (id, verdict) in &health.routers {
             let Some(node) = self.node(*id) else {

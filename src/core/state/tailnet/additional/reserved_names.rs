@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{
     Refusal, RefusalCode, ReleaseTailnetName, ReservedTailnetNameRow, TailnetEntry,
 };
@@ -37,9 +36,7 @@ impl State {
 impl Txn<'_> {
     /// Removes the entry of a tailnet, and reserves its current and former names.
     pub(crate) fn remove_tailnet_entry(&mut self, id: TailnetId) {
-        if self.ctx.level >= LEVEL_0_2
-            && let Some(entry) = self.state.additional_tailnets.get(id).cloned()
-        {
+        if let Some(entry) = self.state.additional_tailnets.get(id).cloned() {
             let reserved_at_ms = self.now().unix_ms();
             for name in entry.former_names.iter().chain([&entry.name]).cloned() {
                 self.put(ReservedTailnetNameRow { name, tailnet_id: id.0, reserved_at_ms });

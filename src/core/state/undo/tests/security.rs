@@ -124,7 +124,7 @@ fn a_flood_of_edits_does_not_displace_a_deletion_or_a_policy() {
         let domains = vec![v1::SplitDomain { domain, servers: Vec::new() }];
         let set = v1::DnsOverrides { split: Some(v1::SplitDns { domains }), ..Default::default() };
         let command = op::with_key(ADMIN, v1::OverrideDns { set: Some(set) });
-        evictions += apply_unchecked(&mut net, LEVEL_0_2, command).change.journal_evictions;
+        evictions += apply_unchecked(&mut net, command).change.journal_evictions;
     }
     assert!(net.state.journal().count() < 600);
     assert_eq!(net.state.journal().count() as u64 + evictions, 602);
@@ -141,7 +141,7 @@ fn a_flood_of_policies_does_not_displace_the_version_before_it() {
         let mut changes = Vec::new();
         for number in 0..count {
             let policy = op::set_policy(&format!("// {number} {}", "x".repeat(bytes)));
-            apply_unchecked(&mut net, LEVEL_0_2, op::with_key(ADMIN, policy));
+            apply_unchecked(&mut net, op::with_key(ADMIN, policy));
             changes.extend(last_changes(&net));
         }
         assert!(net.state.policy_versions().count() < 25 + count);

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{
     AccessRequest, AccessState, DecideAccess, GrantAccess, MatchedSelectors, Refusal, RefusalCode,
     RequestAccess, RequestableGroup,
@@ -59,7 +58,7 @@ impl Txn<'_> {
         }
         let (mut user, id) = self.add_request(user, &group, &op.reason, op.duration_ms)?;
         if let Some(request) = user.access.last_mut() {
-            request.is_exception = op.is_exception && self.ctx.level >= LEVEL_0_2;
+            request.is_exception = op.is_exception;
         }
         self.activate(user, id, &group)
     }
@@ -93,7 +92,7 @@ impl Txn<'_> {
         }
         for request in user.access.iter_mut().filter(|other| other.id == op.id) {
             close(request, op.state(), self.now());
-            if op.state() == AccessState::Ended && self.ctx.level >= LEVEL_0_2 {
+            if op.state() == AccessState::Ended {
                 request.ended_by = self.decider();
             } else {
                 request.decided_by = self.decider();
@@ -194,9 +193,7 @@ impl Txn<'_> {
         }
         let access = Entity::Access(user.id, id);
         self.put_user_row(user);
-        if self.ctx.level >= LEVEL_0_2 {
-            self.record_creation(&access, None);
-        }
+        self.record_creation(&access, None);
         Ok(done(id))
     }
 
@@ -228,13 +225,11 @@ impl Txn<'_> {
             let note = format!("request {} for {}", request.id, request.group);
             self.record_about(&user, "time limit", "access.expire", &note);
         }
-        if self.ctx.level >= LEVEL_0_2 {
-            // A gap in time ends access, but the requests stay listed for another day.
-            user.end_expired_access(now);
-            let overdue_ms = now.saturating_sub(GAP_MIN).unix_ms();
-            for request in user.access.iter_mut().filter(|request| request.until_ms < overdue_ms) {
-                request.until_ms = now.saturating_add(REQUEST_LIFE).unix_ms();
-            }
+        // A gap in time ends access, but the requests stay listed for another day.
+        user.end_expired_access(now);
+        let overdue_ms = now.saturating_sub(GAP_MIN).unix_ms();
+        for request in user.access.iter_mut().filter(|request| request.until_ms < overdue_ms) {
+            request.until_ms = now.saturating_add(REQUEST_LIFE).unix_ms();
         }
         self.put_user_row(user.at(now));
     }

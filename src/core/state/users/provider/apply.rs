@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{Holder, Refusal, RefusalCode, SyncUser};
 use hydrascale_types::UserId;
 
@@ -47,9 +46,7 @@ impl Txn<'_> {
             imported: false,
             ..old.clone()
         };
-        if self.ctx.level >= LEVEL_0_2 {
-            user.remember(&old);
-        }
+        user.remember(&old);
         if op.scim_provider.is_some() {
             return self.put_confirmed_user(user, op);
         }
@@ -72,7 +69,7 @@ impl Txn<'_> {
                     && self.state.is_open_to(&Name::user(local), || user.into())
         };
         match op.name.split_once('@') {
-            Some((local, _)) if !is_own && self.ctx.level >= LEVEL_0_2 && may_take(local) => local,
+            Some((local, _)) if !is_own && may_take(local) => local,
             _ => &op.name,
         }
     }
@@ -98,9 +95,7 @@ impl Txn<'_> {
         if let Some(user) = awaiting {
             return self.with_account(&user, provider_id);
         }
-        if self.ctx.level >= LEVEL_0_2
-            && let Some(id) = self.state.suspended_account_of(op)
-        {
+        if let Some(id) = self.state.suspended_account_of(op) {
             return Err(refuse(RefusalCode::Precondition, reason::account_of_suspended_person(id)));
         }
         let id = self.with_tailnet(|tailnet| {
@@ -126,7 +121,7 @@ impl Txn<'_> {
     fn claim(&self, user: &User, current: &str, wanted: &str, is_valid: bool) -> String {
         // An address keeps its spelling, on which SSH login names and older policies depend.
         let is_same_address = current.contains('@') && wanted.eq_ignore_ascii_case(current);
-        if is_same_address && is_valid && self.ctx.level >= LEVEL_0_2 {
+        if is_same_address && is_valid {
             return current.to_owned();
         }
         let others = self.state.users().filter(|other| other.id != user.id);

@@ -231,8 +231,7 @@ mod tests {
 
     #[test]
     fn an_account_with_many_sign_ins_replaces_only_its_own() {
-        let ctx = ApplyContext { index: 1, now: Timestamp::default(), level: 3 };
-        let mut txn = Txn::new(State::default(), &ctx);
+        let mut txn = Txn::outside_log(State::default(), Timestamp::default());
         for number in 0..SIGN_INS_MAX + 3 {
             let op = StartSignIn {
                 id: number.to_string(),

@@ -1,6 +1,5 @@
 //! Tags of pre-auth keys, and tags requested by clients.
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::Command;
 
 use super::*;
@@ -84,19 +83,6 @@ fn a_forced_login_with_a_one_time_key_keeps_no_tag_that_the_key_lacks() {
         assert_eq!((node.id, node.tags), (id, vec!["tag:web".to_owned()]));
         assert_eq!(refused(&mut net, registration(2, 2, &key)).0, RefusalCode::AuthKeyUsed);
     }
-}
-
-#[test]
-fn below_level_0_2_a_forced_login_with_a_one_time_key_keeps_further_tags() {
-    let mut net = Tailnet::new();
-    let (id, key) = tagged_node_and_one_time_key(&mut net, &["tag:prod", "tag:web"]);
-    for (index, node_key) in (net.index + 1..).zip([1, 9]) {
-        let ctx = ApplyContext { index, now: net.now, level: LEVEL_0_2 - 1 };
-        let command = Command { op: Some(registration(1, node_key, &key).into()) };
-        net.state.apply(&ctx, &command).unwrap();
-    }
-    assert_eq!(node(&net, id).node_key, NodeKey::from_bytes([9; 32]));
-    assert_eq!(node(&net, id).tags, ["tag:prod", "tag:web"]);
 }
 
 #[test]

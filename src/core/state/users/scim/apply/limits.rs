@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_machine::LEVEL_0_2;
 use hydrascale_proto::state::v1::{Refusal, RefusalCode, ScimLoginRow, ScimProvider};
 use hydrascale_types::Meter;
 
@@ -64,7 +63,7 @@ impl Txn<'_> {
     }
 
     fn has_scim_limits(&self) -> bool {
-        self.ctx.level >= LEVEL_0_2 && !self.state.is_first()
+        self.work.is_limited() && !self.state.is_first()
     }
 }
 
@@ -83,7 +82,8 @@ mod tests {
     use crate::testing::scim::{Status, group, login, new_group, user};
     use crate::testing::{START, Tailnet};
 
-    const CONTEXT: ApplyContext = ApplyContext { index: 100, now: START, level: LEVEL_0_2 };
+    const CONTEXT: ApplyContext =
+        ApplyContext { index: 100, now: START, level: hydrascale_machine::FEATURE_LEVELS.max };
 
     fn additional_tailnet() -> Txn<'static> {
         let first = Tailnet::new().state;
