@@ -32,7 +32,7 @@ enum Command {
 enum ClusterCommand {
     #[command(flatten)]
     Api(cluster::ClusterCommand),
-    #[command(aliases = ["join", "recover"])]
+    #[command(aliases = ["join", "recover", "convert"])]
     Init(Missing),
 }
 

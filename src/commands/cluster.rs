@@ -1,5 +1,6 @@
 //! The `cluster` commands that work on the data directory of a stopped replica.
 
+mod convert;
 mod recover;
 
 use std::path::{Path, PathBuf};
@@ -12,7 +13,7 @@ use hydrascale_config::ClusterConfig;
 use hydrascale_raft::{JoinToken, Replica};
 use hydrascale_server::{check_init, check_providers, decline_import, raft_config};
 
-use self::recover::RecoverArgs;
+use self::recover::{NewClusterArgs, RecoverArgs};
 use super::args::{DrillArgs, NewTailnetArgs};
 use super::data_owner::check_data_owner;
 
@@ -28,6 +29,8 @@ pub(super) enum ClusterCommand {
     // The help lists it before `reset-time`.
     #[command(display_order = 15)]
     Recover(RecoverArgs),
+    /// Convert the data directory of this stopped replica from version 0.1.0
+    Convert(NewClusterArgs),
 }
 
 #[derive(Clone, Copy, Debug, Args)]
@@ -60,6 +63,7 @@ pub(super) async fn run(
         ClusterCommand::Init(args) => init(args, context).await,
         ClusterCommand::Join(args) => join(args, context).await,
         ClusterCommand::Online(command) => cluster::run(command, context).await,
+        ClusterCommand::Convert(args) => convert::convert(args, context).await,
         ClusterCommand::Recover(args) => recover::recover(args, context).await,
     }
 }

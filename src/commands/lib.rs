@@ -1,6 +1,6 @@
 //! The commands of the executable that need parts of the server.
 //!
-//! `cluster init`, `cluster join`, `cluster recover` and `backup restore` work on the data
+//! `cluster init`, `cluster join`, `cluster recover`, `cluster convert` and `backup restore` work on the data
 //! directory of a stopped replica. Commands that only call the API are in [`hydrascale_cli`]. All
 //! output goes through [`Output`]. The exit code is 0 on success, 78 for a replica that stopped and
 //! that no restart helps, 141 if standard output was closed, 2 if `doctor` finds only warnings, and

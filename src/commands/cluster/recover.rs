@@ -1,6 +1,9 @@
 //! `cluster recover --unsafe`, which creates a new cluster from the data of one stopped replica.
 
+use std::io::Write as _;
+use std::path::Path;
 use std::sync::Arc;
+use std::{fs, io};
 
 use anyhow::bail;
 use clap::Args;
@@ -8,7 +11,7 @@ use hydrascale_cli::{Context, Count, Value};
 use hydrascale_cluster::backup::{SavedState, abandoned_changes, sealing_key_of};
 use hydrascale_cluster::{Machine, Successor};
 use hydrascale_raft::{
-    Cause, ContactResult, Loss, LostMember, RecoverError, Recovered, ReplicaConfig, StateMachine,
+    ContactResult, Loss, LostMember, RecoverError, Recovered, ReplicaConfig, StateMachine,
     StateVersion, UnfinishedEntry,
 };
 use hydrascale_server::{raft_config, read_successor};
@@ -21,6 +24,9 @@ use super::super::data_owner::check_data_owner;
 use super::super::new_keys::{NewKeysArgs, print_instructions};
 use super::super::sealing::check_sealing_key;
 
+/// File in the data directory that lists the changes that a conversion could not apply.
+const REFUSED_FILE: &str = "refused-changes.txt";
+
 #[derive(Debug, Args)]
 pub(crate) struct RecoverArgs {
     /// Accept that changes stored only on the lost replicas may be lost
@@ -31,11 +37,18 @@ pub(crate) struct RecoverArgs {
     #[arg(long, value_name = "INDEX")]
     before_index: Option<u64>,
     #[command(flatten)]
-    drill: DrillArgs,
+    new: NewClusterArgs,
+}
+
+/// Arguments of the commands that create a cluster from a data directory.
+#[derive(Debug, Args)]
+pub(crate) struct NewClusterArgs {
     #[command(flatten)]
-    revocations: RevocationArgs,
+    pub(super) drill: DrillArgs,
     #[command(flatten)]
-    new_keys: NewKeysArgs,
+    pub(super) revocations: RevocationArgs,
+    #[command(flatten)]
+    pub(super) new_keys: NewKeysArgs,
 }
 
 pub(super) async fn recover(
@@ -45,7 +58,7 @@ pub(super) async fn recover(
     let config = context.config()?;
     check_data_owner(&config.cluster.data_dir)?;
     let mut raft = raft_config(&config.cluster)?;
-    raft.is_drill = args.drill.drill;
+    raft.is_drill = args.new.drill.drill;
     if args.before_index.is_none()
         && let Some(entry) = UnfinishedEntry::read(&raft.data_dir)
     {
@@ -65,7 +78,7 @@ pub(super) async fn recover(
             progress.run("contacting the other replicas", &Count::default(), asking).await;
         // A single replica has no quorum to lose, but it can lose its sealing key.
         let is_alone = matches!(examined, Err(RecoverError::Alone { .. }));
-        let kept = if is_alone && args.new_keys.generate_new_keys {
+        let kept = if is_alone && args.new.new_keys.generate_new_keys {
             let own = raft.clone();
             spawn_blocking(move || SavedState::of_data_dir(&own, &own.data_dir)).await??.version
         } else {
@@ -78,13 +91,13 @@ pub(super) async fn recover(
             check_no_member_running(&loss.others)?;
             kept_version(loss, args.before_index)
         };
-        let search = Box::pin(args.revocations.for_recovery(&kept, &config, &raft, context));
+        let search = Box::pin(args.new.revocations.for_recovery(&kept, &config, &raft, context));
         later = Some(search.await?).filter(|found| found.carry_over.is_some());
         // The cluster may have other members than this replica knows.
-        args.drill.check(&config, Vec::new()).await?;
+        args.new.drill.check(&config, Vec::new()).await?;
         let question = match args.before_index {
             Some(_) => "Abandon these entries and the other replicas?",
-            None if args.new_keys.generate_new_keys => {
+            None if args.new.new_keys.generate_new_keys => {
                 "Replace the lost keys, and abandon any other replicas with their newer changes?"
             }
             None => "Abandon the unreachable replicas and all changes that only they have?",
@@ -93,7 +106,7 @@ pub(super) async fn recover(
             return Ok(());
         }
     }
-    finish(raft, args.before_index, args.new_keys, later, context).await
+    finish(raft, args.before_index, args.new.new_keys, later, context).await
 }
 
 async fn list_abandoned(
@@ -108,12 +121,12 @@ async fn list_abandoned(
 }
 
 /// Returns the position up to which a recovery keeps the log.
-fn kept_version(loss: Loss, before: Option<u64>) -> StateVersion {
+pub(super) fn kept_version(loss: Loss, before: Option<u64>) -> StateVersion {
     let index = before.map_or(loss.last_index, |index| index.saturating_sub(1));
     StateVersion { cluster_id: loss.cluster_id, index, now_ms: loss.last_change_ms }
 }
 
-async fn finish(
+pub(super) async fn finish(
     mut raft: ReplicaConfig,
     before: Option<u64>,
     keys: NewKeysArgs,
@@ -121,6 +134,7 @@ async fn finish(
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     let dir = raft.data_dir.display().to_string();
+    let refused_file = raft.data_dir.join(REFUSED_FILE);
     let new_keys = keys.generate(&raft)?;
     raft.restored_level_min = later.as_ref().map_or(0, |found| found.level);
     let carry_over = later.as_ref().and_then(|found| found.carry_over.clone());
@@ -132,6 +146,14 @@ async fn finish(
         .run_blocking("recovering", move |_| recover_readable(&raft, &filled, before, keys));
     let Recovered { cluster_id, replica, kept } = recovering.await??;
     print_instructions(new_keys.as_ref(), &machine, context);
+    if let Ok(refused) = fs::read_to_string(&refused_file) {
+        context.out.note(&format!(
+            "warning: these changes at the end of the log were refused, as {} also lists. Repeat \
+             those that you need:\n{}",
+            refused_file.display(),
+            refused.trim_end()
+        ));
+    }
     if let Some(found) = later {
         context.out.note(describe(&found.summary()).trim_end());
     }
@@ -164,8 +186,20 @@ fn recover_readable(
     let machine: Arc<dyn StateMachine> = filled.clone();
     hydrascale_raft::recover(raft, &machine, before, || {
         let key = sealing_key_of(&filled.state()).filter(|_| !keys.generate_new_keys);
-        check_sealing_key(key, &raft.keyring.keys(), "recover").map_err(Cause::from)
+        check_sealing_key(key, &raft.keyring.keys(), "recover")?;
+        Ok(store_refused(&raft.data_dir, &filled.refused_by_conversion())?)
     })
+}
+
+/// Stores the list before the new store takes its place, so that an interruption does not lose it.
+fn store_refused(data_dir: &Path, changes: &[String]) -> io::Result<()> {
+    let path = data_dir.join(REFUSED_FILE);
+    if changes.is_empty() {
+        return if path.try_exists()? { fs::remove_file(path) } else { Ok(()) };
+    }
+    let mut file = fs::File::create(path)?;
+    changes.iter().try_for_each(|change| writeln!(file, "{change}"))?;
+    file.sync_all()
 }
 
 /// Returns an error if another member is running or may be: it could continue the old cluster or
@@ -202,11 +236,11 @@ fn check_no_member_running(others: &[LostMember]) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn named(member: &LostMember) -> String {
+pub(super) fn named(member: &LostMember) -> String {
     format!("replica {} ({})", member.name, member.addr)
 }
 
-fn report(loss: &Loss, before: Option<u64>, successor: Option<&Successor>) -> String {
+pub(super) fn report(loss: &Loss, before: Option<u64>, successor: Option<&Successor>) -> String {
     let mut lines = vec![format!("Replica {} of cluster {}", loss.replica, loss.cluster_id)];
     for other in &loss.others {
         let vote = if other.voter { "voter" } else { "non-voting" };

@@ -7,14 +7,12 @@ use std::process::Command;
 use std::sync::Arc;
 
 use hydrascale_cluster::Machine;
-use hydrascale_raft::{Replica, ReplicaConfig};
+use hydrascale_cluster::backup::abandoned_changes;
+use hydrascale_raft::{Replica, ReplicaConfig, StartError};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 
 use super::backup::{TIMING_MULTIPLIER, call_apart};
-
-/// Releases whose data directories this version must read.
-const RECENT: [&str; 2] = ["0.1.0", "0.2.0"];
 
 fn testdata(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/testdata").join(path)
@@ -23,12 +21,8 @@ fn testdata(path: &str) -> PathBuf {
 /// Starts a replica in the directory `new`, checks what every stored tailnet has, and returns its
 /// state.
 async fn start(dir: &Path) -> Arc<Machine> {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let addr = listener.local_addr().unwrap().to_string();
-    let mut config = ReplicaConfig::new(dir.join("new"), "new", addr);
-    config.timing_multiplier = TIMING_MULTIPLIER;
     let machine = Arc::new(Machine::new());
-    let replica = Replica::start(config, listener, machine.clone()).await.unwrap();
+    let replica = try_start(dir, &machine).await.unwrap();
     replica.read_index().await.unwrap();
     replica.shutdown().await;
     for state in machine.tailnets().iter() {
@@ -39,6 +33,37 @@ async fn start(dir: &Path) -> Arc<Machine> {
         assert_eq!(state.current_policy_version(), 1);
     }
     machine
+}
+
+async fn try_start(dir: &Path, machine: &Arc<Machine>) -> Result<Replica, StartError> {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let addr = listener.local_addr().unwrap().to_string();
+    let mut config = ReplicaConfig::new(dir.join("new"), "new", addr);
+    config.timing_multiplier = TIMING_MULTIPLIER;
+    Replica::start(config, listener, machine.clone()).await
+}
+
+/// Returns a directory whose subdirectory `new` has the content of a stored archive.
+fn unpack(archive: &str) -> TempDir {
+    let dir = TempDir::new().unwrap();
+    let data = dir.path().join("new");
+    fs::create_dir(&data).unwrap();
+    let tar = Command::new("tar").current_dir(&data).arg("-xzf").arg(testdata(archive)).status();
+    assert!(tar.unwrap().success());
+    dir
+}
+
+/// Returns the names and the contents of the files in the subdirectory `new`.
+fn contents(dir: &TempDir) -> Vec<u8> {
+    let mut tar = Command::new("tar");
+    tar.current_dir(dir).args(["--create", "--sort=name", "--mtime=@0", "new"]);
+    tar.output().unwrap().stdout
+}
+
+fn convert(dir: &TempDir) -> String {
+    let (code, out, err) = call_apart(dir.path(), &["cluster", "convert", "--force"]);
+    assert_eq!(code, 0, "{out}{err}");
+    out + &err
 }
 
 async fn restore(backup: &Path) -> Arc<Machine> {
@@ -77,16 +102,44 @@ async fn the_backups_of_all_releases_are_restored() {
 }
 
 #[tokio::test]
-async fn the_data_directories_of_recent_releases_are_read() {
-    for version in RECENT {
-        let dir = TempDir::new().unwrap();
-        let data = dir.path().join("new");
-        fs::create_dir(&data).unwrap();
-        let archive = testdata("releases").join(version).join("data.tar.gz");
-        let tar = Command::new("tar").current_dir(&data).arg("-xzf").arg(archive).status();
-        assert!(tar.unwrap().success());
-        let machine = start(dir.path()).await;
-        check_release(&machine);
+async fn a_data_directory_of_the_previous_release_needs_no_conversion() {
+    let dir = unpack("releases/0.2.0/data.tar.gz");
+    let before = contents(&dir);
+    assert!(convert(&dir).contains("needs no conversion"));
+    assert!(contents(&dir) == before);
+    check_release(&*start(dir.path()).await);
+}
+
+#[tokio::test]
+async fn an_older_data_directory_stays_untouched_until_it_is_converted() {
+    let dir = unpack("releases/0.1.0/data.tar.gz");
+    let before = contents(&dir);
+    let error = try_start(dir.path(), &Arc::default()).await.unwrap_err();
+    assert!(error.needs_operator() && error.to_string().contains("`hydrascale cluster convert`"));
+    assert!(contents(&dir) == before);
+
+    // An interrupted attempt has left a part of the new store.
+    fs::create_dir_all(dir.path().join("new/recovering/db")).unwrap();
+    fs::write(dir.path().join("new/recovering/db/CURRENT"), "MANIFEST-000009\n").unwrap();
+    assert!(convert(&dir).contains("Created cluster"));
+    assert!(convert(&dir).contains("needs no conversion"));
+    check_release(&*start(dir.path()).await);
+}
+
+#[tokio::test]
+async fn the_conversion_of_a_killed_follower_keeps_the_writes_that_it_had_not_applied() {
+    let dir = unpack("releases/0.1.0/killed.tar.gz");
+    let acknowledged = fs::read_to_string(testdata("releases/0.1.0/acknowledged.txt")).unwrap();
+    let config = ReplicaConfig::new(dir.path().join("new"), "new", String::new());
+    let unapplied = abandoned_changes(&config, 0).unwrap().join("\n");
+    assert!(acknowledged.lines().any(|name| unapplied.contains(name)), "{unapplied}");
+
+    let output = convert(&dir);
+    assert!(!output.contains("refused,"), "{output}");
+    let machine = start(dir.path()).await;
+    check_release(&machine);
+    for name in acknowledged.lines() {
+        assert!(machine.state().user_by_name(name).is_some(), "{name} is lost");
     }
 }
 
