@@ -37,8 +37,10 @@ CRASH_ROUNDS ?= 200
 export SIMULATION_TIERS := log attacker tailnets netmaps changes careless liveness cluster
 # End of the name of a directory of results, so that those of another executable do not count.
 OF_EXECUTABLE = $(if $(HYDRASCALE_BIN),-$(shell sha256sum "$(HYDRASCALE_BIN)" | cut -c1-16))
-# The revision that upgrade tests start from: the newest release before this commit. 8f1c640f is 0.1.0, tagged or not.
-PREVIOUS ?= $(shell git describe --tags --abbrev=0 --match 'v[0-9]*' --exclude v0.1.0 HEAD^ 2>/dev/null || echo 8f1c640f)
+# The revision that upgrade tests start from: the newest release before this commit. cde5a112 is 0.2.0, tagged or not.
+PREVIOUS ?= $(shell git describe --tags --abbrev=0 --match 'v[0-9]*' --exclude 'v0.[12].0' HEAD^ 2>/dev/null || echo cde5a112)
+# Version 0.1.0, whose data must still open.
+FIRST_RELEASE := 8f1c640f
 PREVIOUS_COMMIT = $(shell git rev-parse --short --verify --quiet "$(PREVIOUS)^{commit}" || echo "$(PREVIOUS)")
 BUILD_PREVIOUS = $(STAGE) predecessor-build .ci/predecessor $(PREVIOUS_COMMIT)
 PREVIOUS_SERVER = $(HYDRASCALE_TEST_CACHE)/predecessor/$(PREVIOUS_COMMIT)/hydrascale
@@ -57,7 +59,9 @@ scenarios: test-build
 
 test-upgrade: setup-build
 	@$(BUILD_PREVIOUS)
-	@HYDRASCALE_PREDECESSOR=$(PREVIOUS_SERVER) $(MAKE) --no-print-directory test TEST=predecessor FILTER=upgrade
+	@$(STAGE) first-release-build .ci/predecessor $(FIRST_RELEASE)
+	@HYDRASCALE_PREDECESSOR=$(PREVIOUS_SERVER) HYDRASCALE_FIRST_RELEASE=$(HYDRASCALE_TEST_CACHE)/predecessor/$(FIRST_RELEASE)/hydrascale \
+	  $(MAKE) --no-print-directory test TEST=predecessor FILTER=upgrade
 
 crash-loop:
 	@HYDRASCALE_CRASH_ROUNDS=$(CRASH_ROUNDS) $(MAKE) --no-print-directory test TEST=crash

@@ -141,10 +141,23 @@ impl Cluster {
 
     /// Gives a stopped replica the executable with which the cluster was started.
     pub fn downgrade_executable(&mut self, index: usize) -> Result<()> {
-        let original = self.context.scratch().join(EXECUTABLE);
+        self.set_executable(index, &self.context.scratch().join(EXECUTABLE))
+    }
+
+    /// Starts another replica with a join token, and returns its index without waiting for it.
+    pub fn begin_join(&mut self, token: &str) -> Result<usize> {
+        let index = self.replicas.len();
+        let options = self.options;
+        self.add(&options)?;
+        self.replica(index)?.write_token(token)?;
+        self.start_replica(index).map(|()| index)
+    }
+
+    /// Makes a stopped replica run this executable from its next start.
+    pub fn set_executable(&mut self, index: usize, executable: &Path) -> Result<()> {
         let replica = self.replica_mut(index)?;
         ensure!(!replica.is_up(), "replica {} is running", replica.name());
-        replica.set_executable(&original);
+        replica.set_executable(executable);
         Ok(())
     }
 

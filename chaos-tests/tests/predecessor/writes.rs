@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use hydrascale_kit::cluster::{Cluster, Node, Replica, check_addresses, nodes_of};
 use hydrascale_kit::http::Endpoint;
 use hydrascale_kit::traffic::joins::{Load, check_kept};
-use hydrascale_kit::{Context, http};
+use hydrascale_kit::{Context, http, wait};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -43,6 +43,13 @@ impl Writes {
             load: Load::start_paced(cluster.client_addresses(), auth_key, PAUSE),
             administrator: Administrator::start(cluster),
         })
+    }
+
+    /// Waits until enough users were created for the final check. Registrations are as frequent.
+    pub(super) async fn wait_for_enough(&self) -> Result<()> {
+        let created = &self.administrator.created;
+        let is_enough = async || (created.load(Ordering::Relaxed) >= 2 * WRITES_MIN).then_some(());
+        wait::until("enough writes are acknowledged", SETTLE_LIMIT, is_enough).await
     }
 
     /// Stops writing, and checks that every replica has all acknowledged writes.
@@ -130,6 +137,7 @@ impl Records {
 /// Creates users through the REST API of one replica after another.
 struct Administrator {
     stop: Arc<AtomicBool>,
+    created: Arc<AtomicUsize>,
     task: JoinHandle<Result<Vec<String>>>,
 }
 
@@ -138,8 +146,13 @@ impl Administrator {
         let replicas = cluster.replicas().iter();
         let endpoints = replicas.map(|replica| Endpoint::Local(replica.socket()));
         let stop = Arc::new(AtomicBool::new(false));
-        let task = tokio::spawn(create_users(endpoints.collect(), Arc::clone(&stop)));
-        Self { stop, task }
+        let created = Arc::default();
+        let task = tokio::spawn(create_users(
+            endpoints.collect(),
+            Arc::clone(&stop),
+            Arc::clone(&created),
+        ));
+        Self { stop, created, task }
     }
 
     /// Stops and returns the names of the acknowledged users.
@@ -149,7 +162,11 @@ impl Administrator {
     }
 }
 
-async fn create_users(endpoints: Vec<Endpoint>, stop: Arc<AtomicBool>) -> Result<Vec<String>> {
+async fn create_users(
+    endpoints: Vec<Endpoint>,
+    stop: Arc<AtomicBool>,
+    created: Arc<AtomicUsize>,
+) -> Result<Vec<String>> {
     let mut acknowledged = Vec::new();
     for (number, endpoint) in endpoints.iter().cycle().enumerate() {
         if stop.load(Ordering::Relaxed) {
@@ -164,6 +181,7 @@ async fn create_users(endpoints: Vec<Endpoint>, stop: Arc<AtomicBool>) -> Result
         {
             ensure!(answer.status == 200, "the valid user {name} was refused: {answer:?}");
             acknowledged.push(name);
+            created.fetch_add(1, Ordering::Relaxed);
         }
         sleep(PAUSE).await;
     }
