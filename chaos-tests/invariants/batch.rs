@@ -23,7 +23,7 @@ pub(crate) fn check(step: &Step<'_>, found: &mut Vec<Violation>) {
     let accepted =
         pairs.filter(|(_, outcome)| matches!(outcome.result, Some(outcome::Result::Done(_))));
     let (commands, outcomes): (Vec<_>, Vec<_>) = accepted.map(|(a, b)| (a.clone(), b)).unzip();
-    // Single commands have a budget each, so they get further with large jobs.
+    // Single commands have a work limit each, so they get further with large jobs.
     if commands.is_empty() || is_expensive(step.before) {
         return;
     }

@@ -67,7 +67,7 @@ pub(crate) fn check_progress(operation: &Operation<'_>, found: &mut Vec<Violatio
     require!(found, Bounded, !is_stuck, "a tick has left all {before} pending nodes");
 }
 
-/// Returns true if a command on this state can run out of budget.
+/// Returns true if a command on this state can reach the work limit.
 pub(crate) fn is_expensive(state: &State) -> bool {
     state.nodes().map(|node| node.approved_routes.len()).sum::<usize>() >= ROUTES_WITHOUT_BACKLOG
 }

@@ -127,7 +127,7 @@ fn check<'a>(script: &[Block], cases: impl Iterator<Item = (Case<'a>, Plan)>) {
     }
     assert!(
         findings.is_empty(),
-        "these inputs need a better algorithm or a budget:\n{}",
+        "these inputs need a better algorithm or a limit:\n{}",
         findings.join("\n")
     );
 }

@@ -28,7 +28,7 @@ use arc_swap::ArcSwap;
 use bytes::Bytes;
 use hydrascale_config::ServerUrl;
 use hydrascale_findings::Finding;
-use hydrascale_peer_proto::introduction::v1::{Introduction, Question, Signed, Standing};
+use hydrascale_peer_proto::introduction::v1::{Introduction, Question, Resolution, Signed};
 use hydrascale_raft::{Introducer, Lineage};
 use hydrascale_types::Timestamp;
 use parking_lot::Mutex;
@@ -166,7 +166,7 @@ impl Cluster {
     }
 
     /// Asks for an introduction. Introduces this cluster in return to a conflicting one, and to a
-    /// member with another standing. If a member has answered, returns whether it runs and knows no
+    /// member with another resolution. If a member has answered, returns whether it runs and knows no
     /// other cluster.
     async fn meet(&self, io: &dyn ConflictIo, place: &Place, route: Route) -> Option<bool> {
         let mut question = new_question();
@@ -191,8 +191,8 @@ impl Cluster {
         let has_news = if is_member {
             self.with_knowledge(|knowledge, own| {
                 knowledge.merge(own, &other, Instant::now());
-                other.standing.as_ref().is_some_and(|standing| {
-                    *standing != knowledge.standing
+                other.resolution.as_ref().is_some_and(|resolution| {
+                    *resolution != knowledge.resolution
                         || other.backup_owner.is_some() != knowledge.backup_owner.is_some()
                 })
             })
@@ -312,11 +312,11 @@ impl Cluster {
             return Ok(());
         };
         let mut disk = shared.lock().await;
-        let Introduction { cluster_id, standing, outlived, rival, .. } = self.introduction();
+        let Introduction { cluster_id, resolution, outlived, rival, .. } = self.introduction();
         let is_blank =
-            standing == Some(Standing::default()) && outlived.is_empty() && rival.is_empty();
+            resolution == Some(Resolution::default()) && outlived.is_empty() && rival.is_empty();
         let record =
-            Introduction { cluster_id, standing, outlived, rival, ..Introduction::default() };
+            Introduction { cluster_id, resolution, outlived, rival, ..Introduction::default() };
         if disk.stored.as_ref().map_or(!is_blank, |stored| *stored != record) {
             disk.io.store(record.encode_to_vec()).await?;
             disk.stored = Some(record);

@@ -3,7 +3,9 @@
 use std::cmp::Reverse;
 
 use hydrascale_api_types::cluster::{ClusterConflicts, ConflictingCluster, UnsharedChange};
-use hydrascale_peer_proto::introduction::v1::{Choice, Concession, Ground, Introduction, Standing};
+use hydrascale_peer_proto::introduction::v1::{
+    Choice, Concession, ConcessionReason, Introduction, Resolution,
+};
 use hydrascale_proto::state::v1::RefusalCode;
 use hydrascale_state::is_user_change;
 use hydrascale_types::Timestamp;
@@ -50,7 +52,7 @@ impl Cluster {
     /// The survivor could not serve, or the choice cannot be stored.
     pub async fn keep_cluster(&self, survivor: Option<&str>) -> Result<(), ProposeError> {
         self.with_knowledge(|knowledge, own| {
-            knowledge.standing = match survivor.filter(|id| *id != own.cluster_id) {
+            knowledge.resolution = match survivor.filter(|id| *id != own.cluster_id) {
                 Some(id) => keep_other(knowledge, own, id)?,
                 None => keep_own(knowledge, own),
             };
@@ -85,7 +87,7 @@ impl Cluster {
     }
 }
 
-fn keep_own(knowledge: &Knowledge, own: &Introduction) -> Standing {
+fn keep_own(knowledge: &Knowledge, own: &Introduction) -> Resolution {
     let winner = knowledge.concession(own).map(|concession| concession.winner);
     let sighted = knowledge.sightings().map(|sighting| &sighting.other.cluster_id);
     let earlier = rules::choice(own).into_iter().flat_map(|choice| &choice.rejected);
@@ -100,14 +102,14 @@ fn keep_own(knowledge: &Knowledge, own: &Introduction) -> Standing {
         survivor: own.cluster_id.clone(),
         rejected,
     };
-    Standing { choice: Some(choice), concession: None, revision: 0 }
+    Resolution { choice: Some(choice), concession: None, revision: 0 }
 }
 
 fn keep_other(
     knowledge: &Knowledge,
     own: &Introduction,
     id: &str,
-) -> Result<Standing, ProposeError> {
+) -> Result<Resolution, ProposeError> {
     let refused = |reason: &str| {
         ProposeError::refused(
             RefusalCode::Precondition,
@@ -131,10 +133,10 @@ fn keep_other(
     };
     let concession = Concession {
         winner: id.to_owned(),
-        ground: Ground::Chosen.into(),
+        reason: ConcessionReason::Chosen.into(),
         parted_at_ms: rules::parted_at_ms(own, &sighting.other),
     };
-    Ok(Standing { choice: Some(choice), concession: Some(concession), revision: 0 })
+    Ok(Resolution { choice: Some(choice), concession: Some(concession), revision: 0 })
 }
 
 /// Returns a time after every known choice, whatever the clocks of the other clusters were.

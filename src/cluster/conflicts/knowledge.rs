@@ -5,7 +5,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use hydrascale_peer_proto::introduction::v1::{Choice, Concession, Ground, Introduction, Standing};
+use hydrascale_peer_proto::introduction::v1::{
+    Choice, Concession, ConcessionReason, Introduction, Resolution,
+};
 use prost::Message;
 use tokio::time::Instant;
 
@@ -43,7 +45,7 @@ impl Sighting {
     /// Returns the concession that the cluster `own` owes to the sighted one.
     fn demand(&self, own: &Introduction) -> Option<Concession> {
         Some(Concession {
-            ground: rules::must_yield(own, &self.other, self.trust)?.into(),
+            reason: rules::must_yield(own, &self.other, self.trust)?.into(),
             winner: self.other.cluster_id.clone(),
             parted_at_ms: rules::parted_at_ms(own, &self.other),
         })
@@ -60,7 +62,7 @@ struct Run {
 /// Knowledge of a replica. The argument `own` of its methods is the result of [`Self::complete`].
 #[derive(Default)]
 pub(super) struct Knowledge {
-    pub(super) standing: Standing,
+    pub(super) resolution: Resolution,
     /// Another cluster whose backups are where this one writes its own.
     pub(super) backup_owner: Option<String>,
     /// The strongest first.
@@ -73,14 +75,14 @@ impl Knowledge {
     /// Adds this knowledge to the facts from the replica's state.
     pub(super) fn complete(&self, facts: Introduction) -> Introduction {
         let mut own = Introduction {
-            standing: Some(self.standing.clone()),
+            resolution: Some(self.resolution.clone()),
             outlived: self.outlived.clone(),
             backup_owner: self.backup_owner.clone(),
             running_since_ms: self.running_since_ms(facts.now_ms),
             ..facts
         };
         own.is_undisputed &= self.sightings.is_empty() && self.concession(&own).is_none();
-        if self.standing.concession.is_none()
+        if self.resolution.concession.is_none()
             && let Some(rival) = self.rival(&own).filter(|rival| rival.is_proven())
         {
             own.rival = Introduction { now_ms: 0, ..rival.other.clone() }.encode_to_vec().into();
@@ -100,7 +102,7 @@ impl Knowledge {
 
     /// Returns the lasting or provisional concession because of which the replica must not serve.
     pub(super) fn concession(&self, own: &Introduction) -> Option<Concession> {
-        let lasting = self.standing.concession.clone();
+        let lasting = self.resolution.concession.clone();
         lasting.or_else(|| self.rival(own)?.demand(own)).or_else(|| self.demand_of_backups(own))
     }
 
@@ -134,14 +136,14 @@ impl Knowledge {
 
     /// Adopts the knowledge of another member, or of this replica before its restart.
     pub(super) fn merge(&mut self, own: &Introduction, member: &Introduction, now: Instant) {
-        let order = |standing: &Standing| {
-            let chosen_at_ms = standing.choice.as_ref().map(|choice| choice.at_ms);
-            (chosen_at_ms, standing.revision, standing.encode_to_vec())
+        let order = |resolution: &Resolution| {
+            let chosen_at_ms = resolution.choice.as_ref().map(|choice| choice.at_ms);
+            (chosen_at_ms, resolution.revision, resolution.encode_to_vec())
         };
-        if let Some(standing) = &member.standing
-            && order(standing) > order(&self.standing)
+        if let Some(resolution) = &member.resolution
+            && order(resolution) > order(&self.resolution)
         {
-            self.standing.clone_from(standing);
+            self.resolution.clone_from(resolution);
         }
         if self.backup_owner.is_none() {
             self.backup_owner = member.backup_owner.clone().filter(|id| super::is_cluster_id(id));
@@ -165,7 +167,7 @@ impl Knowledge {
     /// Forgets expired sightings. A cluster that is starting may not have been able to concede yet,
     /// so it remembers its rival.
     pub(super) fn forget_old(&mut self, own: &Introduction, now: Instant) {
-        let is_undecided = self.standing.concession.is_none() && rules::is_starting(own);
+        let is_undecided = self.resolution.concession.is_none() && rules::is_starting(own);
         self.sightings.retain(|sighting| {
             now < sighting.expires
                 || (is_undecided && sighting.is_proven() && sighting.demand(own).is_some())
@@ -175,7 +177,7 @@ impl Knowledge {
     /// Makes a provisional concession last. `own` must contain every committed change: the view of
     /// a replica that lags must not stop the others.
     pub(super) fn confirm(&mut self, own: &Introduction) {
-        if self.standing.concession.is_some() {
+        if self.resolution.concession.is_some() {
             return;
         }
         let rival = self.rival(own).filter(|rival| rival.is_proven() && rival.other.has_quorum);
@@ -203,11 +205,11 @@ impl Knowledge {
 
     /// Replaces the concession, and adopts the choice that caused this unless it is outdated.
     fn revise(&mut self, concession: Option<Concession>, cause: Option<Choice>) {
-        let choices = self.standing.choice.take().into_iter().chain(cause);
-        self.standing = Standing {
+        let choices = self.resolution.choice.take().into_iter().chain(cause);
+        self.resolution = Resolution {
             choice: choices.max_by_key(|choice| choice.at_ms),
             concession,
-            revision: self.standing.revision.saturating_add(1),
+            revision: self.resolution.revision.saturating_add(1),
         };
     }
 
@@ -217,9 +219,9 @@ impl Knowledge {
 
     fn demand_of_backups(&self, own: &Introduction) -> Option<Concession> {
         let is_new =
-            rules::is_empty(own) && own.origins.is_empty() && self.standing.choice.is_none();
+            rules::is_empty(own) && own.origins.is_empty() && self.resolution.choice.is_none();
         let winner = self.backup_owner.clone().filter(|_| is_new)?;
-        Some(Concession { winner, ground: Ground::Backups.into(), parted_at_ms: 0 })
+        Some(Concession { winner, reason: ConcessionReason::Backups.into(), parted_at_ms: 0 })
     }
 
     fn running_since_ms(&self, now_ms: i64) -> Option<i64> {

@@ -6,7 +6,7 @@ mod tests;
 
 use std::cmp::Reverse;
 
-use hydrascale_peer_proto::introduction::v1::{Choice, Concession, Ground, Introduction};
+use hydrascale_peer_proto::introduction::v1::{Choice, Concession, ConcessionReason, Introduction};
 use hydrascale_peer_proto::raft::v1::Fork;
 
 /// Time in milliseconds after gaining a quorum in which a cluster counts as starting. It covers
@@ -28,34 +28,44 @@ pub(super) enum Trust {
 }
 
 /// Returns the reason if `own` must stop serving after it has received the introduction `other`.
-pub(super) fn must_yield(own: &Introduction, other: &Introduction, trust: Trust) -> Option<Ground> {
-    let ground = loses(own, other)?;
-    let is_believed = match (trust, ground) {
+pub(super) fn must_yield(
+    own: &Introduction,
+    other: &Introduction,
+    trust: Trust,
+) -> Option<ConcessionReason> {
+    let reason = loses(own, other)?;
+    let is_believed = match (trust, reason) {
         (Trust::Reached, _) => true,
         // A stolen backup must not be enough to stop a running cluster from anywhere, and a caller
         // can date its restore into any past outage.
-        (Trust::Proven, Ground::Superseded) => is_starting(own) && !has_outlived(own, other),
-        (Trust::Proven, Ground::Unused) => !has_changed_since(own, parted_at_ms(own, other)),
+        (Trust::Proven, ConcessionReason::Superseded) => {
+            is_starting(own) && !has_outlived(own, other)
+        }
+        (Trust::Proven, ConcessionReason::Unused) => {
+            !has_changed_since(own, parted_at_ms(own, other))
+        }
         (Trust::Configured, _) => is_empty(own),
-        (Trust::Proven, Ground::Chosen | Ground::Backups) | (Trust::Unproven, _) => false,
+        (Trust::Proven, ConcessionReason::Chosen | ConcessionReason::Backups)
+        | (Trust::Unproven, _) => false,
     };
-    let can_serve = other.has_quorum || (ground == Ground::Superseded && is_starting(own));
-    (is_believed && can_serve && concession(other).is_none()).then_some(ground)
+    let can_serve =
+        other.has_quorum || (reason == ConcessionReason::Superseded && is_starting(own));
+    (is_believed && can_serve && concession(other).is_none()).then_some(reason)
 }
 
 /// Returns the reason if `other` has the better claim. At most one of two clusters loses.
-pub(super) fn loses(own: &Introduction, other: &Introduction) -> Option<Ground> {
+pub(super) fn loses(own: &Introduction, other: &Introduction) -> Option<ConcessionReason> {
     if let Some(choice) = choice_between(own, other) {
-        return (choice.survivor == other.cluster_id).then_some(Ground::Chosen);
+        return (choice.survivor == other.cluster_id).then_some(ConcessionReason::Chosen);
     }
     if let Some(fork) = fork_from(other, &own.cluster_id) {
-        return supersedes(other, own, fork).then_some(Ground::Superseded);
+        return supersedes(other, own, fork).then_some(ConcessionReason::Superseded);
     }
     let is_second = match fork_from(own, &other.cluster_id) {
         Some(fork) => !has_changed_since(own, fork.state_at_ms) && !supersedes(own, other, fork),
         None => is_fresh(own, other) && rank(own, other) < rank(other, own),
     };
-    is_second.then_some(Ground::Unused)
+    is_second.then_some(ConcessionReason::Unused)
 }
 
 fn supersedes(copy: &Introduction, origin: &Introduction, fork: Fork) -> bool {
@@ -97,11 +107,11 @@ pub(super) fn choice_between<'a>(
 }
 
 pub(super) fn choice(cluster: &Introduction) -> Option<&Choice> {
-    cluster.standing.as_ref()?.choice.as_ref()
+    cluster.resolution.as_ref()?.choice.as_ref()
 }
 
 pub(super) fn concession(cluster: &Introduction) -> Option<&Concession> {
-    cluster.standing.as_ref()?.concession.as_ref()
+    cluster.resolution.as_ref()?.concession.as_ref()
 }
 
 /// Returns true if `origin` had a quorum when `copy` was made from it.

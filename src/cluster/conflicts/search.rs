@@ -98,7 +98,7 @@ impl ConflictSearch {
         let is_open = || {
             self.cluster.is_new_and_empty()
                 && self.cluster.with_knowledge(|knowledge, own| {
-                    knowledge.standing.choice.is_none() && knowledge.concession(own).is_none()
+                    knowledge.resolution.choice.is_none() && knowledge.concession(own).is_none()
                 })
         };
         let asking = async {
@@ -163,7 +163,7 @@ impl ConflictSearch {
         let _ = timeout(ROUND_TIMEOUT, answers).await;
         let is_provisional = self.cluster.with_knowledge(|knowledge, own| {
             knowledge.forget_old(own, Instant::now());
-            knowledge.standing.concession.is_none() && knowledge.concession(own).is_some()
+            knowledge.resolution.concession.is_none() && knowledge.concession(own).is_some()
         });
         // Only a thorough round has collected the knowledge of the other members.
         if is_provisional

@@ -2,7 +2,7 @@
 //! cluster may have the only copy of a change.
 
 use hydrascale_findings::{Finding, FindingCode};
-use hydrascale_peer_proto::introduction::v1::{Concession, Ground, Introduction};
+use hydrascale_peer_proto::introduction::v1::{Concession, ConcessionReason, Introduction};
 use hydrascale_types::Timestamp;
 
 use super::knowledge::{Knowledge, Sighting};
@@ -36,11 +36,13 @@ impl Verdict {
 fn displaced(knowledge: &Knowledge, own: &Introduction, concession: &Concession) -> Finding {
     let winner = &concession.winner;
     let subject = format!("cluster {winner}");
-    let reason = match concession.ground() {
-        Ground::Unused => "users have changed nothing in this cluster",
-        Ground::Superseded => "that cluster was restored or recovered to replace this one",
-        Ground::Chosen => "an operator has chosen that cluster",
-        Ground::Backups => {
+    let reason = match concession.reason() {
+        ConcessionReason::Unused => "users have changed nothing in this cluster",
+        ConcessionReason::Superseded => {
+            "that cluster was restored or recovered to replace this one"
+        }
+        ConcessionReason::Chosen => "an operator has chosen that cluster",
+        ConcessionReason::Backups => {
             let problem = format!(
                 "this cluster is new and empty, but its backup location has backups of another \
                  cluster, {winner}; this replica serves no clients"

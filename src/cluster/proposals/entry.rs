@@ -22,7 +22,7 @@ use crate::metrics::{ClusterMetrics, Limit};
 /// An operation that is not applied yet, and the channel for its result.
 type Unsent = (Op, oneshot::Sender<Result<pb::Done, ProposeError>>);
 
-/// Sends a batch. The operations that an entry had no budget for follow in another entry, which
+/// Sends a batch. The operations that an entry had no room for follow in another entry, which
 /// queues behind the entries of other tailnets.
 pub(super) async fn send(
     consensus: &dyn Consensus,
@@ -84,7 +84,7 @@ async fn pay_debt(account: &Account, metrics: &ClusterMetrics) {
     }
 }
 
-/// Sends one entry, and returns the operations that it had no budget for.
+/// Sends one entry, and returns the operations that it had no room for.
 async fn send_entry(
     consensus: &dyn Consensus,
     batch: Vec<Unsent>,

@@ -16,8 +16,8 @@ struct Gated {
     gate: Semaphore,
     seen: Mutex<Vec<Bytes>>,
     without_leader: Mutex<Option<Duration>>,
-    /// Number of operations that an entry has budget for.
-    budget: Mutex<usize>,
+    /// Number of operations that an entry has room for.
+    room: Mutex<usize>,
     is_short_of_space: Mutex<bool>,
 }
 
@@ -27,7 +27,7 @@ impl Gated {
             gate: Semaphore::new(open),
             seen: Mutex::default(),
             without_leader: Mutex::default(),
-            budget: Mutex::new(usize::MAX),
+            room: Mutex::new(usize::MAX),
             is_short_of_space: Mutex::default(),
         })
     }
@@ -55,12 +55,12 @@ impl Consensus for Gated {
                 let refusal = pb::Refusal { reason: "entry_full".to_owned(), ..Default::default() };
                 pb::Outcome { result: Some(outcome::Result::Refusal(refusal)) }
             };
-            let budget = *self.budget.lock();
+            let room = *self.room.lock();
             let outcome = match pb::Command::decode(command).unwrap().op {
                 Some(Op::Batch(batch)) => pb::Outcome {
                     result: Some(outcome::Result::Batch(pb::BatchOutcome {
                         outcomes: (0..batch.commands.len())
-                            .map(|index| if index < budget { done() } else { full() })
+                            .map(|index| if index < room { done() } else { full() })
                             .collect(),
                     })),
                 },
@@ -394,7 +394,7 @@ async fn a_revocation_does_not_expire_behind_revocations_that_each_fill_an_entry
     let capacity = IN_FLIGHT_MAX * BATCH_OPS_MAX;
     for flood in [capacity - 1, capacity] {
         let log = Gated::new(0);
-        *log.budget.lock() = 1;
+        *log.room.lock() = 1;
         let cluster = cluster(&log);
         let mut tasks = JoinSet::new();
         for actor in std::iter::repeat_n("thief", flood).chain(["owner"]) {

@@ -1,4 +1,4 @@
-use hydrascale_peer_proto::introduction::v1::Standing;
+use hydrascale_peer_proto::introduction::v1::Resolution;
 use proptest::prelude::*;
 
 use super::*;
@@ -12,7 +12,7 @@ fn origin(changed_at_ms: i64, running_since_ms: i64) -> Introduction {
         now_ms: 100_000,
         has_nodes: true,
         has_quorum: true,
-        standing: Some(Standing::default()),
+        resolution: Some(Resolution::default()),
         changed_at_ms: Some(changed_at_ms),
         running_since_ms: Some(running_since_ms),
         ..Introduction::default()
@@ -106,7 +106,7 @@ prop_compose! {
         Introduction {
             cluster_id: id.to_owned(),
             origins: origins.into_iter().map(str::to_owned).collect(),
-            standing: Some(Standing { choice, ..Standing::default() }),
+            resolution: Some(Resolution { choice, ..Resolution::default() }),
             has_quorum: true,
             now_ms,
             forks,
@@ -135,7 +135,7 @@ proptest! {
     ) {
         for (own, rival) in [(&one, &other), (&other, &one)] {
             let used = Introduction { changed_at_ms: Some(9), ..own.clone() };
-            prop_assert!(matches!(loses(&used, rival), None | Some(Ground::Chosen)));
+            prop_assert!(matches!(loses(&used, rival), None | Some(ConcessionReason::Chosen)));
         }
     }
 

@@ -3,7 +3,7 @@
 //! After a savepoint every change of a map copies a path of its tree. The operations that come in
 //! storms therefore share one savepoint if they can.
 //!
-//! When the entry has spent its budget, the remaining operations are left to their proposer, which
+//! When the entry has reached its work limit, the remaining operations are left to their proposer, which
 //! sends them again. The first operation always runs.
 
 use hydrascale_proto::state::v1::{Batch, BatchOutcome, Command, Outcome, outcome};

@@ -1,4 +1,4 @@
-//! Work budget of a log entry.
+//! Work limit of a log entry.
 //!
 //! Every replica applies every entry, and all tailnets wait meanwhile. Apply therefore counts its
 //! work in steps; a step is about one lookup in a small map. Commands and written rows are counted
@@ -41,7 +41,7 @@ pub(crate) struct Work {
 }
 
 impl Work {
-    /// Creates a full budget.
+    /// Starts with the whole limit of an entry.
     pub(crate) const fn new() -> Self {
         Self::with_steps(ENTRY_STEPS)
     }
@@ -183,7 +183,7 @@ fn must_succeed(op: &Op) -> bool {
     )
 }
 
-/// Creates the refusal of an operation that its batch had no budget left for.
+/// Creates the refusal of an operation that its batch had no room for.
 pub(super) fn entry_full() -> Refusal {
     refuse(RefusalCode::Precondition, reason::entry_full())
 }

@@ -15,7 +15,7 @@ use crate::{Node, PendingLogin, SshApproval, SshCheck};
 const MAX_DEADLINES: usize = 1000;
 
 impl Txn<'_> {
-    /// Processes the deadlines that are due, in order of time, while the entry has budget left.
+    /// Processes the deadlines that are due, in order of time, within the work limit of the entry.
     pub(crate) fn process_deadlines(&mut self) {
         for _ in 0..MAX_DEADLINES {
             let Some(deadline) = self.state.index.deadlines.first(self.now()) else {

@@ -1,6 +1,6 @@
 //! Changes to more nodes than one log entry can write, such as the suspension of their user.
 //!
-//! The command changes nodes while it has budget, and lists the others as pending. A pending node has
+//! The command changes nodes within the work limit of the entry, and lists the others as pending. A pending node has
 //! no access, so the revocation takes effect at once. Ticks then write its row and its indexes, and
 //! elect other routers. The list is a table, so any leader can continue.
 
@@ -22,7 +22,7 @@ use crate::{ApplyContext, Change, Entity, NodeChange, State};
 const BLOCK_NODES: u64 = 256;
 
 impl State {
-    /// Returns a copy in which all pending nodes have been changed. This work has no budget.
+    /// Returns a copy in which all pending nodes have been changed. This work has no limit.
     #[must_use]
     pub fn with_pending_changes(&self, now: Timestamp) -> Self {
         let mut txn = Txn::outside_log(self.clone(), now);

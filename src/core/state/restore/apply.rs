@@ -70,7 +70,7 @@ impl Txn<'_> {
         Ok(done(0))
     }
 
-    /// Continues a committed restore, or discards an expired one, while the entry has budget.
+    /// Continues a committed restore, or discards an expired one, within the work limit of the entry.
     pub(crate) fn continue_restore(&mut self) {
         let Some(mut restore) = self.state.restore_in_progress().copied() else { return };
         if restore.expires_at_ms.take().is_some() {

@@ -185,7 +185,7 @@ fn the_policy_returns_as_a_new_version() {
 }
 
 #[test]
-fn ticks_finish_a_restore_that_exceeds_the_budget_of_its_commit() {
+fn ticks_finish_a_restore_that_exceeds_the_work_limit_of_its_commit() {
     let mut net = tailnet();
     let backup = net.state.clone();
     net.ok(op::delete_node(1));

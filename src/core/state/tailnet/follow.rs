@@ -14,7 +14,7 @@ use crate::{Settings, State, Tailnet};
 impl State {
     /// Brings an additional tailnet in line with the rows of the cluster in `first`, and with the
     /// time that the cluster's command has set. The first call creates the tailnet's rows.
-    /// `followers` is the number of tailnets that share the budget of the log entry.
+    /// `followers` is the number of tailnets that share the work limit of the log entry.
     pub fn follow(
         &mut self,
         ctx: &ApplyContext,

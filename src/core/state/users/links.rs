@@ -202,7 +202,7 @@ impl Txn<'_> {
         }
         // This is not a decision of the caller.
         let caller = self.caller.take();
-        // It fails only if the work budget is spent, which refuses the whole command.
+        // It fails only if the work limit is reached, which refuses the whole command.
         let _ = self.revoke_entities(&approvals);
         self.caller = caller;
     }

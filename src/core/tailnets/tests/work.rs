@@ -1,4 +1,4 @@
-//! Tests of the work budget of an entry that concerns several tailnets.
+//! Tests of the work limit of an entry that concerns several tailnets.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

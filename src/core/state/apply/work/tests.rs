@@ -42,7 +42,7 @@ fn large_routers_that_go_offline_together_take_several_entries() {
 }
 
 #[test]
-fn a_quadratic_search_for_an_address_is_refused_with_its_budget() {
+fn a_quadratic_search_for_an_address_is_refused_with_its_limit() {
     let mut net = Tailnet::builder().user("alice").build();
     let others = (0..20_000).map(|number| format!("100.64.{}.{}/32", number / 256, number % 256));
     let address_pools = Some(v1::AddressPools { others: others.collect(), ..Default::default() });

@@ -1,4 +1,4 @@
-//! Changes to many nodes: made at once while the entry has budget, and by later ticks otherwise.
+//! Changes to many nodes: made at once within the work limit of the entry, and by later ticks otherwise.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -142,7 +142,7 @@ impl Txn<'_> {
         }
     }
 
-    /// Changes pending nodes while the entry has budget.
+    /// Changes pending nodes within the work limit of the entry.
     pub(crate) fn continue_pending_nodes(&mut self) {
         while !self.work.is_spent()
             && let Some(row) = self.state.pending_nodes.get_min().map(|(_, row)| Arc::clone(row))

@@ -19,7 +19,7 @@ const SCANNED_MAX: usize = 32_768;
 type Failbacks = BTreeMap<IpNet, bool>;
 
 impl Txn<'_> {
-    /// Stores results while the entry has budget. The next round of probes repeats the others.
+    /// Stores results within the work limit of the entry. The next round of probes repeats the others.
     pub(crate) fn set_router_health(&mut self, op: &SetRouterHealth) -> OpResult {
         let mut failbacks = Failbacks::new();
         for (ids, failing) in [(&op.failing, true), (&op.healthy, false)] {
@@ -243,7 +243,7 @@ impl Txn<'_> {
     }
 
     /// Forgets the failures of the routers in the region of a replica that has returned. Their site
-    /// was probably cut off, and they kept working for its clients. Routers beyond the entry's budget
+    /// was probably cut off, and they kept working for its clients. Routers beyond the work limit of the entry
     /// wait for the usual delay.
     pub(crate) fn forgive_routers_near(&mut self, before: &Replica) {
         let is_up = self.state.replica(before.id).is_some_and(|now| now.down_since.is_none());
