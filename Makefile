@@ -113,7 +113,7 @@ gate: setup-build
 
 # SEED=N repeats the runs of a seed.
 chaos: setup-build
-	@.ci/tools namespace faketime
+	@.ci/tools namespace faketime porcupine
 	@$(STAGE) chaos-build $(CHAOS_BUILD)
 	@$(STAGE) chaos .ci/chaos $(CARGO_TARGET_DIR)/debug/chaos $(SEED)
 

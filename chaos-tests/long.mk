@@ -115,6 +115,7 @@ dist-arm64:
 	@$(MAKE) --no-print-directory dist ARCH=arm64 DIST=$(DIST)-arm64
 
 test-processors: test-build dist dist-arm64
+	@.ci/tools porcupine
 	@$(STAGE) chaos-build $(CHAOS_BUILD)
 	@$(STAGE) processors .ci/processors $(CARGO_TARGET_DIR)/debug/chaos $(DIST)/hydrascale $(DIST)-arm64/hydrascale
 

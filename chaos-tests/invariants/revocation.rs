@@ -6,8 +6,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
 /// Time within which a revoked key stops working for stale reads
 /// (`deploy/docs/reference/threat-model.md`).
 const KEY_BOUND: Duration = Duration::from_secs(1);
@@ -18,8 +16,7 @@ const STALE_READS: Duration = Duration::from_secs(10);
 const STALE_MAPS: Duration = Duration::from_secs(15 * 60);
 
 /// Kind of a credential, which determines the bound.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     /// Works if the API accepts it.
     ApiKey,
@@ -31,14 +28,6 @@ pub enum Kind {
     PreAuthKey,
     /// Works if a new map stream gives the node access.
     NodeKey,
-    /// Works if its approval admits a node.
-    LoginLink,
-    /// Works if one of the user's credentials works. A suspension revokes it.
-    User,
-    /// Like [`Self::User`]; SCIM revokes it.
-    ScimUser,
-    /// Trusted key of Tailnet Lock. Works if its signature of a node key is stored.
-    LockKey,
 }
 
 impl Kind {
@@ -47,17 +36,13 @@ impl Kind {
     pub const fn bound(self, stale: bool) -> Duration {
         match self {
             Self::ApiKey | Self::OauthToken if stale => KEY_BOUND.saturating_add(STALE_READS),
-            Self::NodeKey | Self::User | Self::ScimUser if stale => STALE_MAPS,
+            Self::NodeKey if stale => STALE_MAPS,
             // Apply or a linearizable read decides about these, which leaves no time.
             Self::ApiKey
             | Self::OauthToken
             | Self::OauthClient
-            | Self::User
-            | Self::ScimUser
             | Self::PreAuthKey
-            | Self::LoginLink
-            | Self::NodeKey
-            | Self::LockKey => Duration::ZERO,
+            | Self::NodeKey => Duration::ZERO,
         }
     }
 }
@@ -163,7 +148,6 @@ mod tests {
     fn a_use_that_starts_after_the_bound_is_found() {
         for (kind, stale, last_ms) in [
             (Kind::PreAuthKey, true, 10_000),
-            (Kind::LoginLink, false, 10_000),
             (Kind::NodeKey, false, 10_000),
             (Kind::NodeKey, true, 910_000),
             (Kind::ApiKey, false, 10_000),
@@ -178,8 +162,8 @@ mod tests {
 
     #[test]
     fn a_restoration_excuses_only_the_uses_that_end_after_its_start() {
-        assert!(is_late(Kind::User, false, 19_800, Some(20_000)));
-        assert!(!is_late(Kind::User, false, 19_950, Some(20_000)));
-        assert!(!is_late(Kind::User, false, 19_800, Some(5_000)));
+        assert!(is_late(Kind::NodeKey, false, 19_800, Some(20_000)));
+        assert!(!is_late(Kind::NodeKey, false, 19_950, Some(20_000)));
+        assert!(!is_late(Kind::NodeKey, false, 19_800, Some(5_000)));
     }
 }

@@ -95,7 +95,7 @@ pub enum Program {
     Zitadel,
     /// Directory with Keycloak in `server`, and its Java in `jdk`.
     Keycloak,
-    /// Directory with the second checker of histories, built from `porcupine/`.
+    /// Directory with the checker of linearizability, built from `porcupine/`.
     Porcupine,
     /// Command of `api-clients/cmd` with this name.
     ApiClient(&'static str),

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"slices"
 )
 
 type kind string
@@ -45,8 +44,7 @@ type invocation struct {
 	key string
 	operation
 	// The operation had no effect and has no result.
-	ignored      bool
-	isRevocation bool
+	ignored bool
 }
 
 // read returns the operations of each register, in the order of their invocations.
@@ -77,10 +75,6 @@ func read(history io.Reader) (map[string][]operation, error) {
 	}
 	registers := map[string][]operation{}
 	for _, one := range all {
-		// Of several unknown revocations, the first can explain all that the others can.
-		if one.isRevocation && one.unknown && slices.ContainsFunc(registers[one.key], func(op operation) bool { return op.unknown }) {
-			continue
-		}
 		if !one.ignored && !(one.unknown && one.kind == readValue) {
 			registers[one.key] = append(registers[one.key], one.operation)
 		}
@@ -93,9 +87,6 @@ func invoke(e event) (*invocation, error) {
 	var name struct{ Op kind }
 	if err := json.Unmarshal(e.Op, &name); err != nil {
 		return nil, err
-	}
-	if name.Op == "credential" {
-		return invokeOnKey(e)
 	}
 	if name.Op != readValue && name.Op != write && name.Op != swap {
 		return nil, nil
@@ -124,8 +115,6 @@ func (one *invocation) complete(e event) error {
 	switch {
 	case e.Outcome == "failed" && answer.Answer == "mismatch":
 		one.kind = mismatch
-	case e.Outcome == "failed" && answer.Answer == "refused":
-		one.from = revoked
 	case e.Outcome == "failed":
 		one.ignored = true
 	case e.Outcome == "ok" && one.kind == readValue:

@@ -1,5 +1,5 @@
-// Command porcupine checks with Porcupine that the registers and keys of a fault run are
-// linearizable. It reads the history file itself and shares no code with the checkers in Rust.
+// Command porcupine checks with Porcupine that the registers of a fault run are linearizable.
+// `chaos run` and `chaos check` call it (src/checker/porcupine.rs).
 //
 //	porcupine HISTORY
 //
@@ -69,5 +69,5 @@ func check(history string) (int, string) {
 	if count == 0 {
 		return void, "the history has nothing to check"
 	}
-	return green, fmt.Sprintf("%d operations on %d registers and keys are linearizable", count, len(registers))
+	return green, fmt.Sprintf("%d operations on %d registers are linearizable", count, len(registers))
 }

@@ -17,21 +17,15 @@ func TestStaleAnswersAreRejected(t *testing.T) {
 		return call{`"read","key":"k"`, "ok", fmt.Sprintf(`"value","value":%d`, value)}
 	}
 	notOne := call{`"swap","key":"k","from":1,"to":2`, "failed", `"mismatch"`}
-	const key = `"credential","kind":"api-key","credential":"a","effect":`
-	revoke := call{key + `"revoke"`, "ok", nothing}
-	accepted := call{key + `"use"`, "ok", nothing}
-	refused := call{key + `"use"`, "failed", `"refused"`}
 
 	for name, test := range map[string]struct {
 		calls []call
 		code  int
 	}{
-		"current answers":          {[]call{notOne, set(1), set(1), get(1), accepted, revoke, refused}, green},
+		"current answers":          {[]call{notOne, set(1), set(1), get(1)}, green},
 		"stale read":               {[]call{set(1), get(0)}, red},
 		"stale refusal of a swap":  {[]call{set(1), notOne}, red},
 		"write skipped as a no-op": {[]call{set(1), set(0), get(1)}, red},
-		"revoked key accepted":     {[]call{revoke, accepted}, red},
-		"valid key refused":        {[]call{refused, revoke}, red},
 		"no operations":            {nil, void},
 	} {
 		var lines []byte

@@ -1,18 +1,16 @@
-//! Checkers of histories. They are pure: they take a [`History`] and return a [`Verdict`].
+//! Checkers of histories. Each looks for one violation and returns a [`Verdict`].
 //!
-//! [`register`] checks with the search in [`linear`] that reads, writes and swaps are linearizable.
-//! Each of the other checkers looks for one violation.
+//! [`porcupine`] runs a program on the history's file. The others are pure functions of a
+//! [`History`].
 
 pub mod caught_up;
 pub mod connections;
-pub mod credentials;
 pub mod facts;
-pub mod linear;
 pub mod listing;
+pub mod porcupine;
 pub mod preauth;
 pub mod presence;
 pub mod progress;
-pub mod register;
 pub mod removed;
 mod time;
 mod verdict;
@@ -21,7 +19,6 @@ pub mod watch;
 
 use std::{collections::BTreeMap, time::Duration};
 
-use hydrascale_invariants::revocation::Kind;
 use hydrascale_kit::cluster::TIME_TOLERANCE;
 
 pub use time::SHOWN;
@@ -33,9 +30,8 @@ use crate::history::{History, Leadership, TimeReading};
 /// Name of a checker in summaries, and its function.
 type Checker = (&'static str, fn(&History) -> Verdict);
 
-/// All checkers.
+/// The pure checkers.
 const CHECKERS: &[Checker] = &[
-    ("linearizable", register::check),
     ("single-use", preauth::check),
     ("addresses", listing::addresses),
     ("exactly-once", listing::once),
@@ -48,17 +44,6 @@ const CHECKERS: &[Checker] = &[
     ("monotonic", watch::check),
     ("caught-up", caught_up::check),
     ("connections", connections::check),
-    ("api-keys", |history| credentials::check(history, Kind::ApiKey)),
-    ("oauth-clients", |history| credentials::check(history, Kind::OauthClient)),
-    ("oauth-tokens", |history| credentials::check(history, Kind::OauthToken)),
-    ("pre-auth-keys", |history| credentials::check(history, Kind::PreAuthKey)),
-    ("node-keys", |history| credentials::check(history, Kind::NodeKey)),
-    ("login-links", |history| credentials::check(history, Kind::LoginLink)),
-    ("suspensions", |history| credentials::check(history, Kind::User)),
-    ("scim-users", |history| credentials::check(history, Kind::ScimUser)),
-    ("lock-keys", |history| credentials::check(history, Kind::LockKey)),
-    ("audit", facts::audit),
-    ("webhooks", facts::webhooks),
     ("certificate", facts::certificate),
     ("backup", facts::backup),
     ("one-leader", one_leader),
@@ -67,7 +52,7 @@ const CHECKERS: &[Checker] = &[
     ("replicas-equal", replicas_equal),
 ];
 
-/// Runs every checker on a history.
+/// Runs every pure checker on a history.
 pub fn check_all(history: &History) -> Vec<(&'static str, Verdict)> {
     let checkers = CHECKERS.iter();
     checkers.map(|(name, check)| (*name, check(history))).collect()

@@ -13,7 +13,7 @@ mod recorder;
 
 pub use connection::{Connection, ConnectionEvent, ConnectionStep};
 pub use event::{Answer, CommandCount, Event, ListedNode, Op, OpId, Run, Version};
-pub use fact::{Effect, Fact, Step};
+pub use fact::Fact;
 pub use reader::{
     CommandQuery, FaultPeriod, History, Leadership, Operation, PeerChange, ReadError, Sighting,
     SnapshotInstallation, TimeReading, read, read_lines,

@@ -25,8 +25,6 @@ pub enum Request {
     Read,
     /// Change through the API.
     Write,
-    /// Change through SCIM.
-    Provisioning,
     /// `/machine/register` in a Noise session.
     Registration,
 }
@@ -57,19 +55,17 @@ pub const fn classify(request: Request, result: RequestResult) -> Outcome {
     match (request, outcome) {
         // A read without an answer has no effect and no result.
         (Request::Read, Outcome::Unknown) => Outcome::Failed,
-        (Request::Read | Request::Write | Request::Provisioning | Request::Registration, _) => {
-            outcome
-        }
+        (Request::Read | Request::Write | Request::Registration, _) => outcome,
     }
 }
 
 const fn classify_status(request: Request, status: u16) -> Outcome {
     match (request, status) {
-        (Request::Read | Request::Write | Request::Provisioning, 200..=299) => Outcome::Ok,
+        (Request::Read | Request::Write, 200..=299) => Outcome::Ok,
         // Invalid requests, failed preconditions (412) and rate limits (429).
         (_, 400 | 401 | 403 | 404 | 405 | 412 | 413 | 422 | 429) => Outcome::Failed,
-        // 503 from the API guarantees that the change did not take effect. Registration and
-        // SCIM also return 503 when the outcome is unknown.
+        // 503 from the API guarantees that the change did not take effect. Registration
+        // also returns 503 when the outcome is unknown.
         (Request::Read | Request::Write, 503) => Outcome::Failed,
         // 409 means that a name is taken, or that the change was made and replaced before the
         // answer.

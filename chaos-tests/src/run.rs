@@ -120,14 +120,14 @@ impl Plan {
 pub async fn run(context: &Context, plan: &Plan, history: &Path) -> Result<()> {
     let mut random = StdRng::seed_from_u64(plan.seed);
     let (_network, links) = start_links(context, plan).await?;
-    let mut services = Services::start(context, &plan.workloads).await?;
+    let services = Services::start(context, &plan.workloads).await?;
     let options = services.configure(plan.options());
     let mut cluster = Cluster::start_with(context, plan.voters, options).await?;
     check_planted(context, &cluster)?;
     let targets = targets(&cluster)?;
     let api_key = cluster.create_api_key().await?;
     let recorder = Recorder::create(history, &plan.run())?;
-    services.prepare(&cluster, &recorder).await?;
+    services.prepare(&cluster).await?;
     let leaders = Leaders::watch(&targets, &recorder);
     let counters = Counters::watch(&cluster, &recorder);
     let mut times = times::spawn_watchers(&targets, &recorder);

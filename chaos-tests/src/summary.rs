@@ -1,4 +1,5 @@
-//! Summary of a fault run. Pure: takes a history and returns one line and a conclusion.
+//! Summary of a fault run. Pure: takes a history and the verdict of Porcupine, and returns one line
+//! and a conclusion.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -60,8 +61,8 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// Runs all checkers on a history.
-    pub fn of(history: &History) -> Self {
+    /// Runs the pure checkers on a history. `linearizable` is the verdict of Porcupine on it.
+    pub fn of(history: &History, linearizable: Verdict) -> Self {
         let mut outcomes = BTreeMap::new();
         for one in &history.operations {
             *outcomes.entry(one.outcome).or_default() += 1;
@@ -79,7 +80,7 @@ impl Summary {
             commands: coverage::of(history),
             gap: progress::longest_gap(history),
             connections: connections::longest(history),
-            verdicts: check_all(history),
+            verdicts: [vec![("linearizable", linearizable)], check_all(history)].concat(),
             complete: history.ended && history.compared.is_some(),
             missing_effect: missing_effect(history),
         }
@@ -306,18 +307,22 @@ mod tests {
         }
     }
 
+    fn summary_of(history: &History) -> Summary {
+        Summary::of(history, Verdict::Holds(history.operations.len()))
+    }
+
     fn void(history: &History) -> String {
-        match Summary::of(history).conclusion() {
+        match summary_of(history).conclusion() {
             Conclusion::Void(why) => why,
             Conclusion::Green | Conclusion::Red | Conclusion::Unclear => {
-                panic!("{}", Summary::of(history))
+                panic!("{}", summary_of(history))
             }
         }
     }
 
     #[test]
     fn a_good_run_is_green_and_says_what_it_saw() {
-        let summary = Summary::of(&good());
+        let summary = summary_of(&good());
         assert_eq!(summary.conclusion(), Conclusion::Green);
         assert_eq!(
             summary.to_string(),
@@ -369,6 +374,13 @@ mod tests {
     }
 
     #[test]
+    fn a_run_is_not_green_without_a_verdict_on_its_registers() {
+        let conclusion = |verdict| Summary::of(&good(), verdict).conclusion();
+        assert_eq!(conclusion(Verdict::GaveUp("late".to_owned())), Conclusion::Unclear);
+        assert!(matches!(conclusion(Verdict::NothingSeen), Conclusion::Void(_)));
+    }
+
+    #[test]
     fn a_negative_control_that_is_not_red_is_void() {
         let mut history = good();
         history.run.workload = "users-stale".to_owned();
@@ -384,21 +396,21 @@ mod tests {
         // One effective fault of a nemesis is enough.
         two.faults.push(fault("transfer", (12, 15)));
         two.leaders.push(led(16, 3, 0));
-        assert_eq!(Summary::of(&two).conclusion(), Conclusion::Green);
+        assert_eq!(summary_of(&two).conclusion(), Conclusion::Green);
         two.run.nemeses.insert("snapshot".to_owned());
         two.faults.push(fault("snapshot", (17, 20)));
         let mut before = two.clone();
         before.snapshots = vec![SnapshotInstallation { at: 5 * SECOND, count: 1 }];
         assert!(void(&before).contains("after snapshot"));
         two.snapshots = vec![SnapshotInstallation { at: 22 * SECOND, count: 1 }];
-        assert_eq!(Summary::of(&two).conclusion(), Conclusion::Green);
+        assert_eq!(summary_of(&two).conclusion(), Conclusion::Green);
     }
 
     #[test]
     fn every_checker_that_a_workload_needs_exists() {
-        let known: BTreeSet<&str> =
-            check_all(&History::default()).into_iter().map(|(name, _)| name).collect();
-        let mut needed = Workload::checkers(&[Workload::All]);
+        let summary = summary_of(&History::default());
+        let known: BTreeSet<&str> = summary.verdicts().iter().map(|(name, _)| *name).collect();
+        let mut needed = Workload::checkers(&[Workload::All, Workload::Acme]);
         needed.extend(ALWAYS);
         needed.retain(|name| !known.contains(name));
         assert!(needed.is_empty(), "{needed:?}");
@@ -406,10 +418,10 @@ mod tests {
 
     #[test]
     fn what_must_never_be_is_red_even_when_too_little_happened() {
-        let mut wrong = History { faults: Vec::new(), ..good() };
-        wrong.operations[3].answer = Answer::Value { value: 9 };
-        assert_eq!(Summary::of(&wrong).conclusion(), Conclusion::Red);
+        let faultless = History { faults: Vec::new(), ..good() };
+        let stale = Verdict::Violated("k is not linearizable".to_owned());
+        assert_eq!(Summary::of(&faultless, stale).conclusion(), Conclusion::Red);
         let apart = History { compared: Some(Some("a and b differ".to_owned())), ..good() };
-        assert_eq!(Summary::of(&apart).conclusion(), Conclusion::Red);
+        assert_eq!(summary_of(&apart).conclusion(), Conclusion::Red);
     }
 }

@@ -5,15 +5,11 @@ mod acme;
 mod api;
 mod client;
 mod connections;
-mod credentials;
-mod lock;
-mod machine;
 mod netmap;
 mod nodes;
 mod policy;
 mod presence;
 mod repeats;
-mod scim;
 mod services;
 mod users;
 
@@ -28,7 +24,6 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use clap::ValueEnum as _;
-use hydrascale_invariants::revocation::Kind;
 use hydrascale_kit::runner::Context;
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 use tokio::task::JoinSet;
@@ -61,18 +56,9 @@ pub enum Workload {
     /// Lets official clients behind HAProxy ping each other while their access is revoked and given
     /// back. Includes `policy`.
     Connections,
-    /// Creates API keys, OAuth clients and tokens, pre-auth keys, nodes, login links and users,
-    /// revokes them, and presents them to every replica.
-    Credentials,
-    /// The same with users of SCIM. Also renames a user and a group, which are used as registers.
-    Scim,
-    /// Receives the events that `credentials` and `scim` cause.
-    Webhooks,
-    /// Adds and removes keys of Tailnet Lock, and signs with them. New nodes are locked out.
-    Lock,
     /// Renews the cluster's certificate at Pebble. The URL of the server then needs TLS.
     Acme,
-    /// All workloads at once, except `users-stale`, `lock` and `acme`.
+    /// All workloads at once, except `users-stale` and `acme`.
     All,
 }
 
@@ -88,10 +74,6 @@ impl Workload {
             Self::Presence => "presence",
             Self::Routes => "routes",
             Self::Connections => "connections",
-            Self::Credentials => "credentials",
-            Self::Scim => "scim",
-            Self::Webhooks => "webhooks",
-            Self::Lock => "lock",
             Self::Acme => "acme",
             Self::All => "all",
         }
@@ -127,19 +109,6 @@ impl Workload {
             Self::Presence => &["presence"],
             Self::Routes => &["presence", "one-primary"],
             Self::Connections => &["connections"],
-            Self::Credentials => &[
-                "api-keys",
-                "oauth-clients",
-                "oauth-tokens",
-                "pre-auth-keys",
-                "node-keys",
-                "login-links",
-                "suspensions",
-                "audit",
-            ],
-            Self::Scim => &["linearizable", "scim-users", "audit"],
-            Self::Webhooks => &["webhooks"],
-            Self::Lock => &["lock-keys"],
             Self::Acme => &["certificate"],
             Self::All => &[],
         }
@@ -147,7 +116,7 @@ impl Workload {
 
     /// Returns true if `asked` includes this workload.
     pub fn is_in(self, asked: &[Self]) -> bool {
-        let in_all = !matches!(self, Self::UsersStale | Self::Lock | Self::Acme);
+        let in_all = !matches!(self, Self::UsersStale | Self::Acme);
         (in_all && asked.contains(&Self::All)) || asked.contains(&self)
     }
 }
@@ -204,7 +173,6 @@ impl Clients {
                 process: processes,
                 apis,
                 addresses,
-                api_key: api_key.to_owned(),
                 recorder: recorder.clone(),
                 random: StdRng::seed_from_u64(random.random()),
                 values: Arc::clone(&values),
@@ -233,7 +201,9 @@ impl Clients {
         if Workload::Routes.is_in(workloads) {
             presence::spawn_routers(&mut client, &mut tasks).await.context("prepare routes")?;
         }
-        spawn_administrators(workloads, &mut client, &mut tasks).await?;
+        if Workload::Acme.is_in(workloads) {
+            tasks.spawn(acme::work(client()));
+        }
         Ok(Self { stop, tasks, connections })
     }
 
@@ -277,29 +247,4 @@ async fn spawn_with_policy(
         }
     }
     Ok(None)
-}
-
-/// Spawns the clients of the workloads with credentials and certificates.
-async fn spawn_administrators(
-    workloads: &[Workload],
-    client: &mut impl FnMut() -> Client,
-    tasks: &mut JoinSet<Result<()>>,
-) -> Result<()> {
-    for (workload, kinds) in [
-        (Workload::Lock, &[Kind::LockKey][..]),
-        (Workload::Credentials, &credentials::KINDS),
-        (Workload::Scim, &[Kind::ScimUser]),
-    ] {
-        if workload.is_in(workloads) {
-            let spawned = credentials::spawn(kinds, client, tasks).await;
-            spawned.with_context(|| format!("prepare {}", workload.name()))?;
-        }
-    }
-    if Workload::Scim.is_in(workloads) {
-        scim::spawn(client, tasks).await.context("prepare scim")?;
-    }
-    if Workload::Acme.is_in(workloads) {
-        tasks.spawn(acme::work(client()));
-    }
-    Ok(())
 }

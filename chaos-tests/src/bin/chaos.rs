@@ -16,6 +16,7 @@ use anyhow::{Context as _, Result, ensure};
 use clap::{Args, Parser, Subcommand};
 use futures::FutureExt as _;
 use hydrascale_chaos_tests::{
+    checker::porcupine,
     history,
     nemesis::Nemesis,
     run::{self, Plan, series::Series},
@@ -147,6 +148,7 @@ fn fault_run(arguments: &RunArguments) -> ExitCode {
                 "history file {} already exists; choose a new file",
                 file.display()
             );
+            porcupine::check_installed()?;
             run::run(&context, &plan, &file).await?;
             check_history(&file)
         }
@@ -179,7 +181,7 @@ fn steady(time: Duration) -> ExitCode {
 
 fn check_history(file: &Path) -> Result<ExitCode> {
     let read = history::read(file).with_context(|| format!("read history {}", file.display()))?;
-    let summary = Summary::of(&read);
+    let summary = Summary::of(&read, porcupine::check(file)?);
     for row in summary.connections() {
         println!(
             "     {}, {:?}: longest {} ms, limit {} ms",

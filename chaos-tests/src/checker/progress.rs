@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{time::nanos, verdict::Verdict};
 use crate::{
-    history::{Effect, FaultPeriod, History, Op},
+    history::{FaultPeriod, History, Op},
     nemesis::Nemesis,
     outcome::Outcome,
 };
@@ -86,7 +86,6 @@ const fn is_change(op: &Op) -> bool {
         | Op::Approve { .. }
         | Op::Renew
         | Op::Delete { .. } => true,
-        Op::Credential(step) => !matches!(step.effect, Effect::Use),
         Op::Read { .. }
         | Op::Versions { .. }
         | Op::List

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, net::IpAddr};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ConnectionEvent, Fact, Step};
+use super::{ConnectionEvent, Fact};
 use crate::outcome::Outcome;
 
 /// Identifier of an operation within its history.
@@ -204,8 +204,6 @@ pub enum Op {
         /// Node id.
         node: String,
     },
-    /// Creates, presents, revokes or restores a credential.
-    Credential(Step),
     /// Asks for a new certificate of the cluster.
     Renew,
     /// Lists all nodes.
@@ -240,7 +238,6 @@ impl Op {
             | Self::Versions { .. }
             | Self::Register { .. }
             | Self::Delete { .. }
-            | Self::Credential(_)
             | Self::Renew
             | Self::List
             | Self::KeepStream { .. }
@@ -264,8 +261,7 @@ pub enum Answer {
     },
     /// The swap failed: the register had another value than expected.
     Mismatch,
-    /// The replica warned that its data may be stale because it was cut off, or the client asked
-    /// for a stale read.
+    /// The replica warned that its data may be stale because it was cut off.
     Stale,
     /// Versions of a register, newest first.
     Versions {
@@ -276,11 +272,6 @@ pub enum Answer {
     Nodes {
         /// The entries.
         nodes: Vec<ListedNode>,
-    },
-    /// The replica refused a credential as invalid.
-    Refused {
-        /// Reason that the replica gave.
-        reason: String,
     },
     /// Error text of a failed operation.
     Text {

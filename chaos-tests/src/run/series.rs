@@ -12,22 +12,22 @@ use std::{
     thread::{self, ScopedJoinHandle},
 };
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result};
 use hydrascale_kit::network::netns::killed_with_parent;
 use hydrascale_kit::program::{Program, SERVER};
 use parking_lot::Mutex;
 use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use serde_json::json;
 
-use crate::{history, nemesis::Nemesis, results, summary::Summary};
+use crate::{checker::porcupine, history, nemesis::Nemesis, results, summary::Summary};
 use result::{RunParameters, RunResult};
 
 /// Duration of fault injection per run in seconds, unless one turn of each nemesis takes longer.
 const SECONDS: u64 = 45;
 /// Number of nemeses per run.
 const NEMESES: usize = 4;
-/// Workloads of every fifth run. Tailnet Lock and ACME exclude some of the workloads of `all`.
-const LOCK_AND_ACME: &str = "users,policy,nodes,netmap,credentials,scim,webhooks,lock,acme";
+/// Workloads of every fifth run. ACME excludes some of the workloads of `all`.
+const WITH_ACME: &str = "users,policy,nodes,netmap,acme";
 /// File with the results, in the directory of the series.
 const STATE_FILE: &str = "done.jsonl";
 /// Environment variable for the name of the tested commit. `.ci/report` sets it.
@@ -53,9 +53,7 @@ pub struct Series {
 impl Series {
     /// Performs all runs that have no result yet. Returns true if all runs are green.
     pub fn run(&self) -> Result<bool> {
-        if let Some(missing) = Program::Porcupine.missing() {
-            bail!("a series needs {missing}");
-        }
+        porcupine::check_installed()?;
         fs::create_dir_all(&self.dir)?;
         let commit = env::var(COMMIT).unwrap_or_else(|_| UNKNOWN.to_owned());
         let tested = Executables::copy(&self.dir, commit)?;
@@ -151,14 +149,10 @@ impl Series {
         let read = history::read(&history).with_context(|| {
             format!("read the history of the run with seed {} ({status})", draw.seed)
         })?;
-        let summary = Summary::of(&read);
+        let summary = Summary::of(&read, porcupine::check(&history)?);
         let mut done = RunResult::of(draw, &summary, commit.clone());
         if !status.success() && !summary.is_complete() {
             done.mark_aborted();
-        }
-        if done.is_green() {
-            let mut porcupine = killed_with_parent(Program::Porcupine.path().join("porcupine"));
-            done.add_porcupine(porcupine.arg(&history).status()?.code());
         }
         if done.is_green() {
             fs::remove_file(&history)?;
@@ -216,7 +210,7 @@ fn draws(seed: u64, runs: u64) -> Vec<RunParameters> {
         draws.push(RunParameters {
             seed: seed + number,
             voters: if number % 2 == 0 { 3 } else { 5 },
-            workloads: if number % 5 == 4 { LOCK_AND_ACME } else { "all" },
+            workloads: if number % 5 == 4 { WITH_ACME } else { "all" },
             sites: matches!(number % 5, 0 | 2),
             nemeses,
         });

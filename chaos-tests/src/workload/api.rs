@@ -10,9 +10,8 @@ use reqwest::{
 };
 use serde_json::Value;
 
-use super::{scim, services::address_of};
 use crate::{
-    history::{Answer, OpId},
+    history::Answer,
     outcome::{Request, RequestResult},
 };
 
@@ -32,20 +31,14 @@ pub(super) struct Api {
 }
 
 /// API request.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(super) struct ApiRequest {
     pub(super) method: &'static str,
-    /// Path after `/api/v1`, or a whole path of API v2 or SCIM.
+    /// Path after `/api/v1`.
     pub(super) path: String,
     pub(super) body: Option<Value>,
     /// Value of `If-Match`: the expected current ETag.
     pub(super) if_match: Option<String>,
-    /// URL-encoded form, in place of the body and of the API key.
-    pub(super) form: Option<String>,
-    /// Operation that the audit record of this request names.
-    pub(super) operation: Option<OpId>,
-    /// True if a success has an audit record.
-    pub(super) is_audited: bool,
 }
 
 impl ApiRequest {
@@ -54,27 +47,13 @@ impl ApiRequest {
     }
 
     pub(super) fn of(method: &'static str, path: impl Into<String>, body: Option<Value>) -> Self {
-        Self { method, path: path.into(), body, is_audited: method != "GET", ..Self::default() }
-    }
-
-    /// Returns the request for a token of an OAuth client.
-    pub(super) fn token(secret: &str) -> Self {
-        Self {
-            form: Some(format!("client_secret={secret}")),
-            is_audited: false,
-            ..Self::of("POST", "/api/v2/oauth/token", None)
-        }
-    }
-
-    pub(super) fn is_scim(&self) -> bool {
-        self.path.starts_with("/scim/")
+        Self { method, path: path.into(), body, if_match: None }
     }
 
     /// Returns the kind of request for the outcome rules.
     pub(super) fn kind(&self) -> Request {
         match self.method {
             "GET" => Request::Read,
-            _ if self.is_scim() => Request::Provisioning,
             _ => Request::Write,
         }
     }
@@ -92,16 +71,10 @@ impl Reply {
         RequestResult::Status(self.status)
     }
 
-    /// Returns the error text.
-    pub(super) fn detail(&self) -> &str {
-        let names = ["detail", "message", "error_description", "Error"];
-        let text = names.iter().find_map(|name| self.body[name].as_str());
-        text.unwrap_or_default()
-    }
-
     /// Returns the status and the error text.
     pub(super) fn text(&self) -> Answer {
-        let text = format!("{} {}", self.status, self.detail());
+        let detail = ["detail", "message"].iter().find_map(|name| self.body[name].as_str());
+        let text = format!("{} {}", self.status, detail.unwrap_or_default());
         Answer::Text { text: text.chars().take(TEXT_CHARS_MAX).collect() }
     }
 }
@@ -113,11 +86,6 @@ impl Api {
 
     pub(super) fn remote(address: SocketAddr, api_key: &str) -> Self {
         Self { endpoint: Endpoint::Tcp(address), key: Some(api_key.to_owned()) }
-    }
-
-    /// Returns true for the client port, whose audit records have the address of the caller.
-    pub(super) const fn is_remote(&self) -> bool {
-        self.key.is_some()
     }
 
     /// Sends one request.
@@ -144,20 +112,10 @@ impl Api {
     }
 
     fn request(&self, limit: Duration, call: &ApiRequest) -> Result<RequestBuilder> {
-        let path = match call.is_scim() || call.path.starts_with("/api/") {
-            true => call.path.clone(),
-            false => format!("/api/v1{}", call.path),
-        };
+        let path = format!("/api/v1{}", call.path);
         let mut request = self.endpoint.request(call.method.parse()?, &path, limit)?;
-        if let Some(form) = &call.form {
-            let request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
-            return Ok(request.body(form.clone()));
-        }
         if let Some(key) = &self.key {
-            request = request.bearer_auth(if call.is_scim() { scim::TOKEN } else { key });
-        }
-        if let Some(operation) = call.operation {
-            request = request.header("X-Forwarded-For", address_of(operation).to_string());
+            request = request.bearer_auth(key);
         }
         if let Some(tag) = &call.if_match {
             request = request.header(IF_MATCH, format!("\"{tag}\""));

@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 
 use super::api::{Api, ApiRequest, Reply};
 use crate::{
-    history::{Answer, Fact, Op, Recorder},
+    history::{Answer, Op, Recorder},
     outcome::{Outcome, classify},
 };
 
@@ -33,8 +33,6 @@ pub(super) struct Client {
     pub(super) apis: Vec<Api>,
     /// Addresses of the replicas for nodes.
     pub(super) addresses: Vec<SocketAddr>,
-    /// API key with all scopes.
-    pub(super) api_key: String,
     pub(super) recorder: Recorder,
     pub(super) random: StdRng,
     /// Next value that was never written.
@@ -51,12 +49,6 @@ impl Client {
     /// Returns a value that no client has written before.
     pub(super) fn fresh(&self) -> u64 {
         self.values.fetch_add(1, Ordering::Relaxed)
-    }
-
-    /// Sends all requests to the client ports, which serve SCIM and record the caller's address.
-    pub(super) fn avoid_local_socket(&mut self) {
-        let remote = |address: &SocketAddr| Api::remote(*address, &self.api_key);
-        self.apis = self.addresses.iter().map(remote).collect();
     }
 
     /// Returns the index of a random replica.
@@ -87,24 +79,9 @@ impl Client {
         call: ApiRequest,
         read: impl FnOnce(&Reply) -> Result<Answer>,
     ) -> Result<Option<Reply>> {
-        let (outcome, reply) = self.attempt(op, call, read).await?;
-        Ok(reply.filter(|_| outcome == Outcome::Ok))
-    }
-
-    /// Like [`Self::ask`], but returns the outcome, and also the reply of a failed operation.
-    pub(super) async fn attempt(
-        &mut self,
-        op: Op,
-        mut call: ApiRequest,
-        read: impl FnOnce(&Reply) -> Result<Answer>,
-    ) -> Result<(Outcome, Option<Reply>)> {
         let request = call.kind();
         let api = self.api()?;
         let id = self.recorder.invoke(self.process, op);
-        call.operation = Some(id);
-        if call.is_audited && api.is_remote() {
-            self.recorder.fact(Fact::Audited { operation: id });
-        }
         let sent = api.send(&call).await;
         let (outcome, answer) = match &sent {
             Ok(reply) => {
@@ -119,7 +96,7 @@ impl Client {
             Err(failure) => (classify(request, *failure), Answer::Nothing),
         };
         self.recorder.complete(id, outcome, answer);
-        Ok((outcome, sent.ok()))
+        Ok(sent.ok().filter(|_| outcome == Outcome::Ok))
     }
 
     /// Sends a request to a random replica, without recording it. Returns the reply if it succeeds.

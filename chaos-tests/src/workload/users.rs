@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use super::{
     api::ApiRequest,
     client::{Client, spawn_each},
-    repeats::{self, Object},
+    repeats,
 };
 use crate::history::{Answer, Op};
 
@@ -42,7 +42,7 @@ pub(super) async fn spawn(
         registers.push(Register { key, user, consistency });
     }
     spawn_each(CLIENTS, client, tasks, |client| work(client, registers.clone()));
-    tasks.spawn(repeats::work(first, Object::User));
+    tasks.spawn(repeats::work(first));
     Ok(())
 }
 

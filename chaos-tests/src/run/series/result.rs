@@ -98,15 +98,6 @@ impl RunResult {
         "RED: the run ended with an error".clone_into(&mut self.conclusion);
     }
 
-    /// Adds the verdict of Porcupine, which is its exit code, to a green run.
-    pub(super) fn add_porcupine(&mut self, code: Option<i32>) {
-        match code {
-            Some(0) => self.held.push(("porcupine".to_owned(), 1)),
-            Some(1) => "RED: Porcupine found a violation".clone_into(&mut self.conclusion),
-            _ => "UNCLEAR: Porcupine has no verdict".clone_into(&mut self.conclusion),
-        }
-    }
-
     /// Returns true if this is the result of the given run.
     pub(super) fn is_of(&self, parameters: &RunParameters) -> bool {
         let names = self.faults.iter().map(|(name, _)| name.as_str());
@@ -140,7 +131,7 @@ mod tests {
             nemeses: nemeses.to_vec(),
         };
         let both = [Nemesis::Kill, Nemesis::Bridge];
-        let summary = Summary::of(&History::default());
+        let summary = Summary::of(&History::default(), Verdict::NothingSeen);
         let done = RunResult::of(&drawn(7, 3, &both), &summary, "abc".to_owned());
         assert!(done.is_of(&drawn(7, 3, &both)));
         assert!(!done.is_of(&drawn(8, 3, &both)));
