@@ -33,8 +33,8 @@ STAGE := deploy/build/stage
 CARGO_DENY = $$(.ci/tools --path cargo-deny)
 SERVER := $(CARGO_TARGET_DIR)/debug/hydrascale
 GATE := $(CARGO_TARGET_DIR)/debug/cost-gate benches/gate/expected.json
-# The revision that measurements compare with.
-BASELINE ?= 4218534
+# The revision that measurements compare with: version 0.2.0.
+BASELINE ?= cde5a112
 BASELINE_COMMIT = $(shell git rev-parse --short --verify --quiet "$(BASELINE)^{commit}" || echo "$(BASELINE)")
 BASELINE_SERVER = $(HYDRASCALE_TEST_CACHE)/predecessor/$(BASELINE_COMMIT)/hydrascale
 # Cargo unifies features over the selected packages and targets. Every build of the tests selects the

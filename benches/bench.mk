@@ -1,33 +1,24 @@
-# make bench ROW="fan-out memory" ARGS="--pairs 1"
+# make bench ROW="small relay" ARGS="--pairs 1"
 #
 # ROW selects rows, and ARGS passes options; benches/README.md explains both. PROFILE=dev measures the build of the tests,
 # and RESULTS=directory replaces the directory `bench` of the cache. HEADSCALE=file names the executable for
 # ROW=headscale. Errors get no backtraces: in a storm, each refused connection of the load generator would capture one.
 # Both versions of the server link the shared RocksDB library of the tests.
 
-# Unless BASELINE is given, the rows `regions` and `company` compare with version 0.1.0.
-ifeq ($(origin BASELINE) $(if $(filter regions company,$(ROW)),named),file named)
-BASELINE := 8f1c640f
-endif
-
 BENCH = $(CARGO_TARGET_DIR)/$(PROFILE_DIR)/hs-bench $(if $(RESULTS),--results $(RESULTS))
 BENCH_BASELINE_PROFILE = $(if $(filter debug,$(PROFILE_DIR)),dev,release)
 BENCH_BASELINE = $(BASELINE_SERVER)$(if $(filter release,$(BENCH_BASELINE_PROFILE)),-release)
-BENCH_WITHOUT_BASELINE := floor burst scale transfer follower steady snapshot logins api policy preview tailnets hostile headscale
+BENCH_WITHOUT_BASELINE := burst scale tailnets hostile headscale
 BENCH_WANTS_BASELINE = $(if $(findstring --sides,$(ARGS)),$(findstring baseline,$(ARGS)),yes)
 BENCH_NEEDS_BASELINE = $(and $(BENCH_WANTS_BASELINE),$(if $(ROW),$(filter-out $(BENCH_WITHOUT_BASELINE),$(ROW)),yes))
 
 # Tools of the default rows, and of single rows.
-BENCH_TOOLS_default := perf etcd tailscale derper
+BENCH_TOOLS_default := perf etcd derper
 BENCH_TOOLS_budget := perf
 BENCH_TOOLS_registrations := etcd
-BENCH_TOOLS_client := tailscale
 BENCH_TOOLS_relay := derper
 BENCH_TOOLS_failover := etcd
-BENCH_TOOLS_regions := etcd tailscale
-BENCH_TOOLS_logins := haproxy node-packages
-BENCH_TOOLS_policy := valgrind
-BENCH_TOOLS_tailnets := tailscale
+BENCH_TOOLS_regions := etcd
 BENCH_IS_PROFILED = $(filter --profile,$(ARGS))
 BENCH_TOOLS = namespace $(foreach row,$(or $(ROW),default),$(BENCH_TOOLS_$(row))) $(if $(BENCH_IS_PROFILED),perf)
 

@@ -12,10 +12,10 @@ use hydrascale_kit::program::Program;
 
 use crate::bench::Side;
 use crate::regions::Measure;
-use crate::rows::{self, Rows};
+use crate::rows::{self, Row};
 use crate::tailnets::hostile::Attack;
 
-/// Measure the server beside an earlier version, its peers and the limits of the machine
+/// Measure the server beside an earlier version and its peers
 #[derive(Parser)]
 #[command(name = "hs-bench")]
 pub(crate) struct Arguments {
@@ -46,7 +46,7 @@ pub(crate) struct Arguments {
     /// Number of runs of each side [default: depends on the row]
     #[arg(long)]
     pub(crate) pairs: Option<NonZeroUsize>,
-    /// Policy of the rows `joins`, `memory`, `idle`, `fan-out`, `workday`, `filters` and `reconnect`
+    /// Policy of the row `reconnect`
     #[arg(long, default_value = "company")]
     pub(crate) policy: Policy,
     /// Run only these measures of the row `regions` [default: all]
@@ -55,7 +55,7 @@ pub(crate) struct Arguments {
     /// Run only these attacks of the row `hostile` [default: each]
     #[arg(long, value_delimiter = ',')]
     pub(crate) attacks: Vec<Attack>,
-    /// Number of samples for each median of the row `regions`, or of rounds of the row `company`
+    /// Number of samples for each median of the row `regions`
     #[arg(long)]
     pub(crate) samples: Option<NonZeroUsize>,
     /// Run one side of this measure, as a child process of the row `regions`
@@ -82,24 +82,12 @@ pub(crate) enum Command {
     /// Run a part of the fleet of the row `scale`
     #[command(hide = true)]
     Part,
-    /// Perform one operation of the row `policy`, for callgrind
-    #[command(hide = true)]
-    PolicyOnce { operation: String, nodes: usize },
-    /// Print the memory of one engine of the row `policy`
-    #[command(hide = true)]
-    PolicyMemory { nodes: usize },
 }
 
 impl Arguments {
-    /// Returns true if the row is selected.
-    pub(crate) fn wants(&self, row: &str) -> bool {
-        self.rows.iter().any(|selected| selected == row)
-    }
-
-    /// Returns the entries of the table that have a selected row.
-    pub(crate) fn selected(&self) -> Vec<&'static Rows> {
-        let is_selected = |rows: &&Rows| rows.names.iter().any(|row| self.wants(row));
-        rows::all().filter(is_selected).collect()
+    /// Returns the selected rows.
+    pub(crate) fn selected(&self) -> Vec<&'static Row> {
+        rows::all().filter(|row| self.rows.iter().any(|name| name == row.name)).collect()
     }
 
     /// Returns true if the side is selected.
@@ -120,7 +108,7 @@ impl Arguments {
 
     /// Checks that the selected servers exist, so that a run does not fail after minutes.
     pub(crate) fn check(&self) -> Result<()> {
-        for side in self.selected().into_iter().flat_map(|rows| rows.servers) {
+        for side in self.selected().into_iter().flat_map(|row| row.servers) {
             if self.wants_side(*side) {
                 self.executable(*side)?;
             }
@@ -151,7 +139,7 @@ impl Arguments {
 }
 
 /// Returns the path of a program, or an error that says how to install it.
-pub(crate) fn installed(program: Program) -> Result<PathBuf> {
+fn installed(program: Program) -> Result<PathBuf> {
     match program.missing() {
         Some(remedy) => bail!("missing {remedy}"),
         None => Ok(program.path()),

@@ -7,7 +7,7 @@ use std::{fmt, fs};
 
 use anyhow::{Context as _, Result};
 use clap::ValueEnum;
-use hydrascale_kit::cluster::{Cluster, Options};
+use hydrascale_kit::cluster::{Cluster, Options, Tls};
 use hydrascale_kit::fleet::Policy;
 use hydrascale_kit::load::{Figure, quantile};
 use hydrascale_kit::{Context, runner};
@@ -40,6 +40,9 @@ pub(crate) enum Side {
 
 /// Sides that are versions of the server.
 pub(crate) const VERSIONS: [Side; 2] = [Side::Current, Side::Baseline];
+
+/// Options of the clusters that serve a fleet.
+pub(crate) const OPTIONS: Options = Options { tls: Tls::Replicas, ..Options::PRODUCTION };
 
 impl fmt::Display for Side {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -105,11 +108,6 @@ impl Bench {
     /// Returns the context of the whole run.
     pub(crate) const fn context(&self) -> &Context {
         &self.context
-    }
-
-    /// Returns true if the row was selected on the command line.
-    pub(crate) fn wants(&self, row: &str) -> bool {
-        self.arguments.wants(row)
     }
 
     /// Returns true if `--measures` selects this measure.
@@ -268,11 +266,6 @@ impl Bench {
     pub(crate) async fn etcd(&self) -> Result<Etcd> {
         self.executable(Side::Etcd)?;
         Etcd::start(&self.context_alone().await?).await
-    }
-
-    /// Returns true if `--profile` is given.
-    pub(crate) const fn is_profiled(&self) -> bool {
-        self.arguments.profile
     }
 
     /// Runs `work`. With `--profile`, samples the processes meanwhile and prints their hottest

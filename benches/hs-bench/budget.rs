@@ -9,9 +9,8 @@ use hydrascale_kit::costs::{Event, SmallTailnet};
 use hydrascale_kit::load::Figure;
 
 use self::probes::Probes;
-use crate::bench::{Bench, Side, VERSIONS};
+use crate::bench::{Bench, OPTIONS, Side, VERSIONS};
 use crate::small::NODES;
-use crate::storm::OPTIONS;
 
 /// Number of events of each kind: two at each replica.
 const COUNT: usize = 6;

@@ -8,8 +8,7 @@ use hydrascale_kit::fleet::Policy;
 use hydrascale_kit::load::{Figure, Streams};
 use hydrascale_kit::{fleet, wait};
 
-use crate::bench::{Bench, Side};
-use crate::storm::OPTIONS;
+use crate::bench::{Bench, OPTIONS, Side};
 
 const WORKLOAD: &str = "burst";
 const NODES: usize = 4000;

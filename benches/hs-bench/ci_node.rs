@@ -38,12 +38,6 @@ impl CiNode {
         Ok(nodes)
     }
 
-    /// Returns the CI node with this number for a plan with [`Policy::Company`].
-    pub(crate) async fn of_company(plan: &Plan, number: usize) -> Result<Self> {
-        let first = plan.size + number;
-        Ok(Self(Fleet::part(plan.clone(), first..first + 1).await?))
-    }
-
     /// Registers the node, and waits for its full map.
     pub(crate) async fn join(&mut self) -> Result<()> {
         let begin = Instant::now();

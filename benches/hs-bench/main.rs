@@ -1,5 +1,5 @@
-//! Benchmarks for `benches/README.md`: the server beside an earlier version, its peers and the
-//! limits of the machine. Each row has its own module; `benches/DESIGN.md` explains the figures.
+//! Benchmarks for `benches/README.md`: the server beside an earlier version and its peers.
+//! Each row has its own module; `benches/DESIGN.md` explains the figures.
 
 #![allow(
     clippy::print_stdout,
@@ -7,33 +7,26 @@
     reason = "the program writes its measurements to standard output"
 )]
 
-mod api;
 mod arguments;
 mod bench;
 mod budget;
 mod burst;
 mod ci_node;
-mod client;
-mod company;
 mod etcd;
 mod failover;
-mod floor;
 mod headscale;
-mod isolated;
-mod logins;
-mod policy;
+mod prober;
 mod profile;
+mod reconnect;
 mod regions;
 mod registrations;
 mod relay;
 mod report;
 mod results;
+mod revoker;
 mod rows;
 mod scale;
 mod small;
-mod snapshot;
-mod start;
-mod storm;
 mod tailnets;
 
 use std::process::ExitCode;
@@ -64,8 +57,6 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         match command {
             Command::Report { file } => report::run(arguments.results.as_deref(), file.as_deref())?,
             Command::Part => scale::serve_part()?,
-            Command::PolicyOnce { operation, nodes } => policy::perform_once(operation, *nodes)?,
-            Command::PolicyMemory { nodes } => policy::print_memory(*nodes)?,
         }
         return Ok(ExitCode::SUCCESS);
     }
@@ -86,10 +77,10 @@ async fn measure(context: Context, arguments: Arguments) -> Result<ExitCode> {
         return regions::serve_part(&bench, measure).await.map(|()| ExitCode::SUCCESS);
     }
     let mut failed = Vec::new();
-    for rows in selected {
-        let name = rows.names.join(", ");
+    for row in selected {
+        let name = row.name;
         println!("---- {name}");
-        if let Err(error) = (rows.run)(&bench).await {
+        if let Err(error) = (row.run)(&bench).await {
             println!("FAIL {name}: {error:#}");
             bench.keep_dir();
             failed.push(name);

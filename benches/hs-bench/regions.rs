@@ -2,10 +2,8 @@
 //! is the number of entries in the log.
 
 mod catch_up;
-mod clients;
 mod deployment;
 mod failover;
-mod loopback;
 mod measure;
 mod part;
 mod template;
@@ -60,9 +58,7 @@ async fn run_batch(
         }
         for side in bench.sides(definition.sides) {
             let dir = bench.context().scratch().join(format!("template-{side}-{entries}"));
-            let needs_log =
-                side != Side::Etcd && !matches!(measure, Measure::Loopback | Measure::Idle);
-            if needs_log && !dir.exists() {
+            if side != Side::Etcd && !dir.exists() {
                 Box::pin(template::create(bench, side, entries, &dir)).await?;
             }
             parts.push(Part::start(bench, *measure, side, entries, &dir)?);

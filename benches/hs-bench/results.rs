@@ -180,10 +180,10 @@ pub(crate) mod tests {
         Record { date: date.to_owned(), trial, ..record(10, side, 0, 1.0) }
     }
 
-    /// Returns a record of the metric `cpu` of the workload `storm`.
+    /// Returns a record of the metric `cpu` of the workload `reconnect`.
     pub(crate) fn record(n: usize, side: Side, pair: usize, value: f64) -> Record {
         Record {
-            workload: "storm".to_owned(),
+            workload: "reconnect".to_owned(),
             n,
             side,
             pair,

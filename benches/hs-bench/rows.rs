@@ -5,70 +5,57 @@ use futures::future::LocalBoxFuture;
 
 use crate::bench::{Bench, Side, VERSIONS};
 use crate::{
-    api, budget, burst, client, company, failover, floor, headscale, isolated, logins, policy,
-    regions, registrations, relay, scale, small, snapshot, start, storm, tailnets,
+    budget, burst, failover, headscale, reconnect, regions, registrations, relay, scale, small,
+    tailnets,
 };
 
-/// Rows that one function measures.
-pub(crate) struct Rows {
-    pub(crate) names: &'static [&'static str],
-    /// Versions of the server that the rows start.
+/// Benchmark that the command line can name.
+pub(crate) struct Row {
+    pub(crate) name: &'static str,
+    /// Versions of the server that the row starts.
     pub(crate) servers: &'static [Side],
     pub(crate) run: for<'a> fn(&'a Bench) -> LocalBoxFuture<'a, Result<()>>,
 }
 
 macro_rules! rows {
-    ($($names:expr, $servers:expr => $run:path;)*) => {
-        &[$(Rows { names: &$names, servers: &$servers, run: |bench| Box::pin($run(bench)) }),*]
+    ($($name:expr, $servers:expr => $run:path;)*) => {
+        &[$(Row { name: $name, servers: &$servers, run: |bench| Box::pin($run(bench)) }),*]
     };
 }
 
 const CURRENT: [Side; 1] = [Side::Current];
 
 /// Rows that run if the command line names none.
-const DEFAULT: &[Rows] = rows! {
-    ["floor"], [] => floor::run;
-    ["small"], VERSIONS => small::run;
-    ["budget"], VERSIONS => budget::run;
-    ["registrations"], VERSIONS => registrations::run;
-    ["storm"], VERSIONS => storm::run;
-    ["burst"], CURRENT => burst::run;
-    ["client"], VERSIONS => client::run;
-    isolated::ROWS, VERSIONS => isolated::run;
-    ["relay"], VERSIONS => relay::run;
-    ["start"], VERSIONS => start::run;
-    ["scale"], CURRENT => scale::run;
+const DEFAULT: &[Row] = rows! {
+    "small", VERSIONS => small::run;
+    "budget", VERSIONS => budget::run;
+    "registrations", VERSIONS => registrations::run;
+    "burst", CURRENT => burst::run;
+    "reconnect", VERSIONS => reconnect::run;
+    "relay", VERSIONS => relay::run;
+    "scale", CURRENT => scale::run;
 };
 
-/// Rows that run only if they are named. Together they take another hour.
-const OPTIONAL: &[Rows] = rows! {
-    ["failover"], VERSIONS => failover::leader;
-    ["transfer"], CURRENT => failover::transfer;
-    ["follower"], CURRENT => failover::follower;
-    ["steady"], CURRENT => failover::steady;
-    ["regions"], VERSIONS => regions::run;
-    ["company"], VERSIONS => company::run;
-    ["snapshot"], CURRENT => snapshot::run;
-    ["logins"], CURRENT => logins::run;
-    ["api"], CURRENT => api::run;
-    ["policy"], [] => policy::run;
-    ["preview"], [] => policy::preview::run;
-    ["tailnets"], CURRENT => tailnets::run;
-    ["hostile"], CURRENT => tailnets::hostile::run;
-    ["headscale"], headscale::SIDES => headscale::run;
+/// Rows that run only if they are named.
+const OPTIONAL: &[Row] = rows! {
+    "failover", VERSIONS => failover::run;
+    "regions", VERSIONS => regions::run;
+    "tailnets", CURRENT => tailnets::run;
+    "hostile", CURRENT => tailnets::hostile::run;
+    "headscale", headscale::SIDES => headscale::run;
 };
 
 /// Returns all rows, in the order in which they run.
-pub(crate) fn all() -> impl Iterator<Item = &'static Rows> {
+pub(crate) fn all() -> impl Iterator<Item = &'static Row> {
     DEFAULT.iter().chain(OPTIONAL)
 }
 
 /// Returns the names of all rows.
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
-    all().flat_map(|rows| rows.names).copied()
+    all().map(|row| row.name)
 }
 
 /// Returns the names of the rows that run if the command line names none.
 pub(crate) fn default_names() -> impl Iterator<Item = &'static str> {
-    DEFAULT.iter().flat_map(|rows| rows.names).copied()
+    DEFAULT.iter().map(|row| row.name)
 }

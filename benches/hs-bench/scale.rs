@@ -16,9 +16,8 @@ use tokio::time::sleep;
 
 use self::parts::Parts;
 pub(crate) use self::parts::serve_part;
-use crate::bench::{Bench, Side};
+use crate::bench::{Bench, OPTIONS, Side};
 use crate::small::{idle_figures, mean_size};
-use crate::storm::OPTIONS;
 
 const WORKLOAD: &str = "scale";
 const SIZES: [usize; 5] = [100, 1000, 3000, 10_000, 30_000];

@@ -7,8 +7,7 @@ use hydrascale_kit::cluster::{Cluster, Replica};
 use hydrascale_kit::costs::{Event, SmallTailnet};
 use hydrascale_kit::load::{Activity, Figure, written_bytes};
 
-use crate::bench::{Bench, Side, VERSIONS};
-use crate::storm::OPTIONS;
+use crate::bench::{Bench, OPTIONS, Side, VERSIONS};
 
 /// Number of nodes of a small tailnet.
 pub(crate) const NODES: usize = 20;
@@ -28,12 +27,7 @@ pub(crate) async fn run(bench: &Bench) -> Result<()> {
 }
 
 /// Returns the figures of `replicas` replicas with `n` idle nodes.
-pub(crate) async fn measure(
-    bench: &Bench,
-    side: Side,
-    replicas: usize,
-    n: usize,
-) -> Result<Vec<Figure>> {
+async fn measure(bench: &Bench, side: Side, replicas: usize, n: usize) -> Result<Vec<Figure>> {
     let cluster = bench.cluster(side, replicas, OPTIONS).await?;
     let mut tailnet = SmallTailnet::start(&cluster, n, 0).await?;
     let pids = cluster.pids();
@@ -75,15 +69,4 @@ pub(crate) fn mean_size(
     let sum = cluster.replicas().iter().map(bytes).sum::<Result<u64>>()?;
     let mean = sum as f64 / cluster.size() as f64;
     Ok(Figure::new(metric, mean / MIB, "MiB"))
-}
-
-/// Returns the maximum of a number of bytes over the replicas.
-pub(crate) fn largest_size(
-    metric: &'static str,
-    cluster: &Cluster,
-    bytes: impl Fn(&Replica) -> Result<u64>,
-) -> Result<Figure> {
-    let all: Result<Vec<u64>> = cluster.replicas().iter().map(bytes).collect();
-    let largest = all?.into_iter().max().unwrap_or_default();
-    Ok(Figure::new(metric, largest as f64 / MIB, "MiB"))
 }

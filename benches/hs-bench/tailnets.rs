@@ -1,7 +1,6 @@
-//! Row `tailnets`: cost of idle tailnets, time until a new one works, and fairness between two.
+//! Row `tailnets`: cost of idle tailnets, and fairness between two.
 
 mod fairness;
-mod first_ping;
 pub(crate) mod hostile;
 
 use std::time::Duration;
@@ -11,15 +10,12 @@ use futures::FutureExt as _;
 use hydrascale_benches::closed_loop;
 use hydrascale_kit::cluster::Cluster;
 use hydrascale_kit::load::{Activity, Figure};
-use hydrascale_kit::program::Program;
 use hydrascale_kit::rest::Rest;
 use serde_json::json;
 use tokio::time::sleep;
 
-use crate::arguments::installed;
-use crate::bench::{Bench, Sample, Side};
+use crate::bench::{Bench, OPTIONS, Sample, Side};
 use crate::small::idle_figures;
-use crate::storm::OPTIONS;
 
 const IDLE: &str = "tailnets-idle";
 const TAILNETS: usize = 10_000;
@@ -30,13 +26,11 @@ const SETTLE: Duration = Duration::from_secs(10);
 const SECONDS: Duration = Duration::from_secs(30);
 
 pub(crate) async fn run(bench: &Bench) -> Result<()> {
-    installed(Program::Tailscale)?;
     for n in bench.sizes(&[TAILNETS]) {
         for pair in bench.missing_pairs(IDLE, n, 1) {
             bench.record(pair, &measure_idle(bench, n).await?)?;
         }
     }
-    first_ping::run(bench).await?;
     fairness::run(bench).await
 }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use clap::{Args, Parser, Subcommand};
-use hydrascale_benches::{Registrations, floor};
+use hydrascale_benches::Registrations;
 use hydrascale_kit::fleet::{Plan, Policy};
 use hydrascale_kit::load::{Streams, millis, raise_open_files_limit};
 use hydrascale_kit::noise::Server;
@@ -27,16 +27,6 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Measure the limits of this machine: disk, cryptography, sockets and compression
-    Floor {
-        /// Directory on the disk to measure
-        dir: PathBuf,
-        #[arg(long, default_value_t = 5)]
-        seconds: u64,
-    },
-    /// Read the sockets of the write loop of `floor`
-    #[command(hide = true)]
-    Drain { sockets: usize, bytes: usize },
     /// Register nodes as fast as the cluster acknowledges them
     Register {
         #[command(flatten)]
@@ -119,14 +109,6 @@ fn main() -> Result<()> {
 
 async fn run(command: Command) -> Result<()> {
     match command {
-        Command::Floor { dir, seconds } => {
-            let seconds = Duration::from_secs(seconds);
-            for figure in floor::measure_all(&std::env::current_exe()?, &dir, seconds)? {
-                println!("{}: {:.2} {}", figure.metric, figure.value, figure.unit);
-            }
-            Ok(())
-        }
-        Command::Drain { sockets, bytes } => floor::drain(sockets, bytes).await,
         Command::Register { target, clients, count } => register(target, &clients, count).await,
         Command::Streams(arguments) => streams(arguments).await,
         Command::Relay(arguments) => relay::run(arguments).await,

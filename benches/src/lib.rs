@@ -1,7 +1,6 @@
-//! Loads and floors that `hs-load` and `hs-bench` share. `benches/DESIGN.md` explains them.
+//! Loads that `hs-load` and `hs-bench` share. `benches/DESIGN.md` explains them.
 
 mod closed_loop;
-pub mod floor;
 mod register;
 pub mod relay;
 

@@ -8,8 +8,7 @@ mod threads;
 
 pub use figure::Figure;
 pub use process::{
-    cpu_time, peak_resident_bytes, raise_open_files_limit, reset_peak_resident_bytes,
-    resident_bytes, thread_cpu_time, written_bytes,
+    cpu_time, raise_open_files_limit, resident_bytes, thread_cpu_time, written_bytes,
 };
 pub use statistics::{millis, quantile};
 pub use streams::Streams;

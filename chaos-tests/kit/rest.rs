@@ -101,18 +101,6 @@ impl Rest {
         Ok(answer)
     }
 
-    /// Sends a request for a path below `/api/v2` that must succeed.
-    pub async fn call_v2(&self, method: &str, path: &str, body: Option<Value>) -> Result<()> {
-        let url = format!("{}://{}{}/api/v2{path}", self.scheme, self.next_server(), self.prefix);
-        let request = self.http.request(method.parse()?, url).bearer_auth(&self.key);
-        let body = body.map(|body| body.to_string()).unwrap_or_default();
-        let response = request.body(body).send().await?;
-        let status = response.status();
-        let text = response.text().await?;
-        ensure!(status.is_success(), "{method} {path}: {text}");
-        Ok(())
-    }
-
     /// Creates a user and a pre-auth key with the fields of `key`. Returns the key's text.
     pub async fn user_with_key(&self, name: &str, mut key: Value) -> Result<String> {
         let mut made = self.ok("POST", "/user", json!({"name": name})).await?;

@@ -12,7 +12,7 @@ use anyhow::Result;
 pub use browser::{Browser, View};
 pub use node::command as node_command;
 pub use provider::Provider;
-pub use user::{SINK, User};
+pub use user::User;
 
 use crate::{Context, clients::Tailscaled, cluster::Options, program::Program, tailnet::Tailnet};
 

@@ -22,12 +22,6 @@ const NONE: &str = "–";
 pub(crate) enum Measure {
     /// Latency and rate of API writes at each site
     Writes,
-    /// Time until a new endpoint reaches a peer at the same site
-    Endpoint,
-    /// Duration of `tailscale up`
-    Up,
-    /// The same with `http_listen_addr`, which the baseline lacks
-    UpHttp,
     /// Time from the kill of the leader to the next write
     Kill,
     /// The same with 1 % packet loss
@@ -38,10 +32,6 @@ pub(crate) enum Measure {
     SiteLossy,
     /// Time until a new replica behind 10 Mbit/s has the log
     CatchUp,
-    /// Leader kills of the row `failover`
-    Loopback,
-    /// Idle CPU of the row `small`
-    Idle,
 }
 
 /// Measures whose clusters are prepared together.
@@ -53,12 +43,9 @@ pub(super) struct Batch {
 
 pub(super) const SCHEDULE: &[Batch] = &[
     Batch { measures: &[Measure::Writes], is_concurrent: false },
-    Batch { measures: &[Measure::Endpoint, Measure::Up, Measure::UpHttp], is_concurrent: false },
     Batch { measures: &[Measure::Kill, Measure::Site], is_concurrent: true },
     Batch { measures: &[Measure::KillLossy, Measure::SiteLossy], is_concurrent: true },
     Batch { measures: &[Measure::CatchUp], is_concurrent: true },
-    Batch { measures: &[Measure::Loopback], is_concurrent: false },
-    Batch { measures: &[Measure::Idle], is_concurrent: true },
 ];
 
 /// Values of each side, in the order of the metrics; `None` if the side has failed.
@@ -89,7 +76,6 @@ impl Measure {
     pub(super) fn definition(self) -> Definition {
         let with_etcd =
             |workload, metrics| Definition { workload, sides: &[Current, Baseline, Etcd], metrics };
-        let versions = |workload, metrics| Definition { workload, sides: &VERSIONS, metrics };
         let metric = |name, unit, target| Metric { name, unit, target };
         let median = |factor, side| metric("p50", "ms", Some(AtMost(factor, side)));
         let slowest = || metric("slowest", "ms", None);
@@ -103,9 +89,6 @@ impl Measure {
                     .map(|name| metric(name, "1/s", Some(AtLeast(0.95, Etcd))));
                 with_etcd("regions-writes", latencies.into_iter().chain(rates).collect())
             }
-            Self::Endpoint => versions("regions-endpoint", vec![median(0.1, Baseline), slowest()]),
-            Self::Up => versions("regions-up", vec![median(0.6, Baseline), slowest()]),
-            Self::UpHttp => versions("regions-up-http", vec![median(0.6, Baseline), slowest()]),
             Self::Kill => with_etcd("regions-kill", failover(0.7)),
             Self::KillLossy => with_etcd("regions-kill-lossy", failover(0.7)),
             Self::Site => with_etcd("regions-site", failover(1.0)),
@@ -117,12 +100,7 @@ impl Measure {
                     metric("received", "MB", None),
                     capped(),
                 ];
-                versions("regions-catch-up", metrics)
-            }
-            Self::Loopback => versions("regions-loopback", vec![median(1.1, Baseline)]),
-            Self::Idle => {
-                let cpu = metric("idle cpu", "% of a core", Some(AtMost(1.1, Baseline)));
-                versions("regions-idle", vec![cpu])
+                Definition { workload: "regions-catch-up", sides: &VERSIONS, metrics }
             }
         }
     }

@@ -17,7 +17,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::failover::Fault;
-use super::{ENTRIES, Measure, catch_up, clients, failover, loopback, writes};
+use super::{ENTRIES, Measure, catch_up, failover, writes};
 use crate::bench::{Bench, Side};
 
 const PREPARED: &str = "prepared";
@@ -99,16 +99,11 @@ pub(crate) async fn serve(bench: &Bench, measure: Measure) -> Result<()> {
     let failover = |fault, loss| Box::pin(failover::run(bench, side, entries, fault, loss));
     let values = match measure {
         Measure::Writes => Box::pin(writes::run(bench, side, entries)).await,
-        Measure::Endpoint => Box::pin(clients::endpoint(bench, side, entries)).await,
-        Measure::Up => Box::pin(clients::up(bench, side, entries, false)).await,
-        Measure::UpHttp => Box::pin(clients::up(bench, side, entries, side == Side::Current)).await,
         Measure::Kill => failover(Fault::Kill, 0.0).await,
         Measure::KillLossy => failover(Fault::Kill, LOSS).await,
         Measure::Site => failover(Fault::SiteLoss, 0.0).await,
         Measure::SiteLossy => failover(Fault::SiteLoss, LOSS).await,
         Measure::CatchUp => Box::pin(catch_up::run(bench, side, entries)).await,
-        Measure::Loopback => Box::pin(loopback::failover(bench, side)).await,
-        Measure::Idle => Box::pin(loopback::idle_cpu(bench, side)).await,
     }
     .with_context(|| format!("{}, {side}", definition.workload))?;
     println!("{VALUES}{}", serde_json::to_string(&values)?);

@@ -20,11 +20,7 @@ const COSTS: &[(&str, &str, &str)] = &[
     ("relay-latency", "p99", "relay latency, p99"),
     ("small", "idle cpu", "CPU, N idle nodes"),
     ("small", "resident per replica", "memory, N idle nodes"),
-    ("client", "cpu per join", "client CPU per join, N peers"),
-    ("client", "cpu per restart", "client CPU per restart, N peers"),
-    ("storm", "cpu", "CPU, N nodes join at once"),
     ("reconnect", "wall", "time until N streams reconnect"),
-    ("idle", "cpu", "CPU, N idle streams"),
 ];
 const TITLE: &str = "Times as good as the other side (logarithmic; right of the line is better)";
 /// Sizes and positions in pixels.
@@ -89,12 +85,16 @@ fn bars(workloads: &BTreeMap<String, Metrics>) -> Vec<Bar> {
 mod tests {
     use super::*;
     use crate::report::series::group;
+    use crate::results::Record;
     use crate::results::tests::record;
 
     #[test]
     fn a_quarter_of_the_cost_is_four_times_as_good() {
-        let records = [record(10, Side::Current, 0, 1.0), record(10, Side::Baseline, 0, 4.0)];
+        let records = [(Side::Current, 1.0), (Side::Baseline, 4.0)].map(|(side, value)| Record {
+            metric: "wall".to_owned(),
+            ..record(10, side, 0, value)
+        });
         let svg = build(&group(&records)).unwrap();
-        assert!(svg.contains("CPU, 10 nodes join at once") && svg.contains("4.00"));
+        assert!(svg.contains("time until 10 streams reconnect") && svg.contains("4.00"));
     }
 }

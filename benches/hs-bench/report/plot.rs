@@ -13,13 +13,8 @@ use crate::bench::Side;
 /// Workload, plotted metric and meaning of the size, for each panel.
 const PANELS: &[(&str, &str, &str)] = &[
     ("registrations", "cpu per write", "clients"),
-    ("storm", "cpu", "nodes"),
-    ("fan-out", "cpu per change", "streams"),
     ("reconnect", "wall", "streams"),
-    ("memory", "growth", "streams"),
-    ("idle", "cpu", "streams"),
     ("relay", "per_cpu_second", "pairs of clients"),
-    ("start", "time", "stored nodes"),
     ("scale", "resident per replica", "streams"),
     ("scale", "cpu per change and receiver", "streams"),
 ];
@@ -133,12 +128,11 @@ mod tests {
     #[test]
     fn a_single_point_is_plotted_and_zero_is_left_out() {
         let records = [(Side::Current, 5.0), (Side::Floor, 0.0)].map(|(side, value)| Record {
-            workload: "start".to_owned(),
-            metric: "time".to_owned(),
+            metric: "wall".to_owned(),
             ..record(10, side, 0, value)
         });
         let svg = build(&group(&records)).unwrap();
-        assert!(svg.contains("start: time"));
+        assert!(svg.contains("reconnect: wall"));
         assert_eq!(svg.matches("<circle").count(), 1);
     }
 }

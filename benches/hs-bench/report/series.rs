@@ -133,7 +133,7 @@ mod tests {
     }
 
     fn series(records: &[Record]) -> Series {
-        let mut metrics = group(records).remove("storm").unwrap();
+        let mut metrics = group(records).remove("reconnect").unwrap();
         metrics.remove("cpu").unwrap()
     }
 }

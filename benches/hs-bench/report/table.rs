@@ -88,6 +88,6 @@ mod tests {
 | cpu (s) | 10000 | 1 | 2000 | – | – |
 | cpu (s) | exponent |  | 1.00 | – |  |
 ";
-        assert_eq!(build(&workloads["storm"]), expected);
+        assert_eq!(build(&workloads["reconnect"]), expected);
     }
 }

@@ -15,10 +15,9 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use super::{as_operator, create_with_key};
-use crate::bench::{Bench, Sample, Side};
-use crate::isolated::prober::Prober;
-use crate::isolated::revoker::{REVOCATIONS, Revoker};
-use crate::storm::OPTIONS;
+use crate::bench::{Bench, OPTIONS, Sample, Side};
+use crate::prober::Prober;
+use crate::revoker::{REVOCATIONS, Revoker};
 
 const WORKLOAD: &str = "tailnets-fairness";
 /// Number of nodes of one storm.

@@ -19,8 +19,7 @@ use tokio::time::sleep;
 use self::tenant::Tenant;
 use super::fairness::observe;
 use super::{as_operator, create_with_key, memory};
-use crate::bench::{Bench, Sample, Side};
-use crate::storm::OPTIONS;
+use crate::bench::{Bench, OPTIONS, Sample, Side};
 
 /// Duration of the quiet period, and of each attack after its preparation: 1,000 calls for a p99.
 const SECONDS: Duration = Duration::from_secs(20);

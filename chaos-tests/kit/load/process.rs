@@ -36,17 +36,6 @@ pub fn written_bytes(pid: u32) -> Result<u64> {
     read(&format!("/proc/{pid}/io"), |io| number_after(io, "\nwrite_bytes:"))
 }
 
-/// Returns the highest resident memory of this process in bytes, since its start or the last
-/// [`reset_peak_resident_bytes`].
-pub fn peak_resident_bytes() -> Result<u64> {
-    Ok(1024 * read("/proc/self/status", |status| number_after(status, "\nVmHWM:"))?)
-}
-
-/// Lowers the peak of this process's resident memory to the current value.
-pub fn reset_peak_resident_bytes() -> Result<()> {
-    fs::write("/proc/self/clear_refs", "5").context("reset the peak of resident memory")
-}
-
 /// Raises the soft limit of open files to the hard limit. Child processes inherit it.
 pub fn raise_open_files_limit() -> Result<()> {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);

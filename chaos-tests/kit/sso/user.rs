@@ -6,28 +6,18 @@ use anyhow::{Context as _, Result, ensure};
 use reqwest::header::{CONTENT_TYPE, COOKIE, LOCATION, SET_COOKIE};
 use reqwest::{Client, Url};
 
-use super::Provider;
-use crate::balancer::Balancer;
-
-/// Address of the process that discards requests.
-pub const SINK: &str = "127.0.0.1:9401";
-
 /// Account at the provider, with its cookies.
 pub struct User {
     /// Name of the account.
     pub name: String,
     http: Client,
     cookies: BTreeMap<String, String>,
-    /// URLs that were requested, in order.
-    visited: Vec<Url>,
-    /// True if requests for the server go to [`SINK`].
-    uses_sink: bool,
 }
 
 impl User {
     /// Creates a user. The client must not follow redirects.
     pub fn new(name: String, http: Client) -> Self {
-        Self { name, http, cookies: BTreeMap::new(), visited: Vec::new(), uses_sink: false }
+        Self { name, http, cookies: BTreeMap::new() }
     }
 
     /// Signs in and confirms the device. No request is repeated.
@@ -40,24 +30,6 @@ impl User {
         self.follow(page, Some(form)).await.map(drop)
     }
 
-    /// Repeats the sign-in at the provider, and sends the requests for the server to [`SINK`].
-    pub async fn repeat_with_sink(&mut self) -> Result<()> {
-        self.uses_sink = true;
-        self.cookies.clear();
-        // The two registrations of the device.
-        for _ in 0..2 {
-            self.follow(Balancer::url().parse()?, Some("0".repeat(512))).await?;
-        }
-        for url in std::mem::take(&mut self.visited) {
-            if url.path() == "/auth" {
-                self.authenticate(url).await?;
-            } else if !is_of_provider(&url) && url.path() != "/oidc/callback" {
-                self.follow(url, None).await?;
-            }
-        }
-        Ok(())
-    }
-
     /// Submits the login form to which `start` leads. Returns the URL of the next page.
     async fn authenticate(&mut self, start: Url) -> Result<Url> {
         let (form, _) = self.follow(start, None).await?;
@@ -67,11 +39,6 @@ impl User {
     /// Sends a request and follows its redirects. Returns the last URL and its page.
     async fn follow(&mut self, mut url: Url, mut form: Option<String>) -> Result<(Url, String)> {
         loop {
-            if !self.uses_sink {
-                self.visited.push(url.clone());
-            } else if !is_of_provider(&url) {
-                url = url.as_str().replacen(url.authority(), SINK, 1).parse()?;
-            }
             let request = match form.take() {
                 Some(form) => self
                     .http
@@ -97,8 +64,4 @@ impl User {
             url = url.join(next.to_str()?)?;
         }
     }
-}
-
-fn is_of_provider(url: &Url) -> bool {
-    url.as_str().starts_with(Provider::ISSUER)
 }

@@ -30,7 +30,7 @@ pub(crate) struct Probes(Vec<(Instant, Duration)>);
 
 impl Prober {
     /// Starts to call `GET /api/v1/node/1` at replica `index`.
-    pub(super) async fn start(cluster: &Cluster, index: usize) -> Result<Self> {
+    pub(crate) async fn start(cluster: &Cluster, index: usize) -> Result<Self> {
         let mut rest = Rest::with_tls(cluster).await?;
         rest.servers = vec![cluster.replica(index)?.client_address()];
         Ok(Self::with_client(rest, "GET", || "/node/1".to_owned()))

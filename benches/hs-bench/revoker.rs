@@ -36,7 +36,7 @@ pub(crate) struct Revoker {
 
 impl Revoker {
     /// Joins the nodes to the replicas other than `victim`.
-    pub(super) async fn prepare(cluster: &Cluster, victim: usize) -> Result<Self> {
+    pub(crate) async fn prepare(cluster: &Cluster, victim: usize) -> Result<Self> {
         let mut rest = Rest::with_tls(cluster).await?;
         rest.servers.remove(victim);
         let key = cluster.create_auth_key("witness").await?;

@@ -5,22 +5,40 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use hydrascale_kit::cluster::Cluster;
-use hydrascale_kit::fleet::{Fleet, Start};
+use hydrascale_kit::fleet::{self, Fleet, Start};
 use hydrascale_kit::load::{Figure, cpu_time};
 use hydrascale_kit::log::Mark;
 
-use super::prober::Prober;
-use super::revoker::Revoker;
-use super::{Pair, RECONNECT, SETTLE};
-use crate::bench::{Sample, Side};
+use crate::bench::{Bench, OPTIONS, Sample, Side, VERSIONS};
+use crate::prober::Prober;
+use crate::revoker::Revoker;
 
+const WORKLOAD: &str = "reconnect";
+const SIZES: [usize; 2] = [3000, 9000];
+/// One pair kills the leader, and one a follower.
+const PAIRS: usize = 2;
+/// Time after the last message in which the replicas finish their work.
+const SETTLE: Duration = Duration::from_secs(5);
 /// Time for which the API is probed before the kill.
 const CALM: Duration = Duration::from_secs(10);
 const MOVES_MAX: usize = 3;
 const API_P99: &str = "api p99";
 
+pub(crate) async fn run(bench: &Bench) -> Result<()> {
+    for n in bench.sizes(&SIZES) {
+        for pair in bench.missing_pairs(WORKLOAD, n, PAIRS) {
+            let mut samples = Vec::new();
+            for side in bench.sides(&VERSIONS) {
+                samples.extend(Box::pin(measure(bench, side, n, pair)).await?);
+            }
+            bench.record(pair, &samples)?;
+        }
+    }
+    Ok(())
+}
+
 /// Fails if a replica has logged at its start that it admits fewer than `n` clients.
-pub(super) fn check_capacity(cluster: &Cluster, n: usize) -> Result<()> {
+fn check_capacity(cluster: &Cluster, n: usize) -> Result<()> {
     let log = cluster.replica(0)?.log()?;
     let lines = log.lines_since(Mark::START, |line| line.contains("connection limits"));
     let mut words = lines.iter().flat_map(|line| line.text.split(' '));
@@ -33,19 +51,17 @@ pub(super) fn check_capacity(cluster: &Cluster, n: usize) -> Result<()> {
 
 /// Kills the leader in even pairs and a follower in odd ones. The latency of the API before the kill
 /// is returned as [`Side::Floor`].
-pub(super) async fn measure(
-    pair: &Pair<'_>,
-    side: Side,
-    cluster: &mut Cluster,
-    fleet: &mut Fleet,
-) -> Result<Vec<Sample>> {
-    let leader = cluster.leader().await?;
-    let victim = (leader + pair.number % 2) % cluster.size();
-    let moving = move_streams(cluster, victim, fleet, pair.n);
-    pair.timed(side, "moved the streams to one replica", moving).await?;
+async fn measure(bench: &Bench, side: Side, n: usize, pair: usize) -> Result<Vec<Sample>> {
+    let mut cluster = bench.cluster(side, 3, OPTIONS).await?;
+    check_capacity(&cluster, n)?;
+    let mut fleet = Fleet::new(fleet::prepare(&cluster, bench.policy(), n).await?).await?;
+    fleet.register().await?;
+    let victim = (cluster.leader().await? + pair % 2) % cluster.size();
+    move_streams(&cluster, victim, &mut fleet, n).await?;
+    bench.context().step(&format!("{side}, n = {n}: one replica has all streams"));
 
-    let revoker = Revoker::prepare(cluster, victim).await?;
-    let prober = Prober::start(cluster, (victim + 1) % cluster.size()).await?;
+    let revoker = Revoker::prepare(&cluster, victim).await?;
+    let prober = Prober::start(&cluster, (victim + 1) % cluster.size()).await?;
     fleet.hold(SETTLE).await?;
     let calm_since = Instant::now();
     fleet.hold(CALM).await?;
@@ -54,9 +70,9 @@ pub(super) async fn measure(
     survivors.remove(victim);
     let work = async {
         revoker.begin();
-        kill(cluster, victim, &survivors, fleet).await
+        kill(&mut cluster, victim, &survivors, &mut fleet).await
     };
-    let (outage, mut figures) = pair.bench.profiled(RECONNECT, &survivors, work).await??;
+    let (outage, mut figures) = bench.profiled(WORKLOAD, &survivors, work).await??;
     figures.extend(revoker.finish().await?);
     let probes = prober.finish().await?;
     fleet.converge().await?;
@@ -64,9 +80,9 @@ pub(super) async fn measure(
     figures.push(Figure::new("leader killed", f64::from(u8::from(was_leader)), "1"));
     let calm = probes.p99(calm_since..calm_since + CALM)?;
     figures.push(Figure::millis(API_P99, probes.p99(outage)?));
-    let mut samples = pair.samples(RECONNECT, side, &figures);
+    let mut samples = Sample::all(WORKLOAD, n, side, &figures);
     if side == Side::Current {
-        samples.extend(pair.samples(RECONNECT, Side::Floor, &[Figure::millis(API_P99, calm)]));
+        samples.extend(Sample::all(WORKLOAD, n, Side::Floor, &[Figure::millis(API_P99, calm)]));
     }
     Ok(samples)
 }
