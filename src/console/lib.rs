@@ -1,6 +1,6 @@
 //! Web console at `/console`: one page with its script and styles, which uses only the REST API.
 //!
-//! The sources are in `app`. `make console` builds `dist` from them, and `build.rs` embeds that.
+//! The sources are in `app`. `build.rs` provides their bundle.
 
 mod admin_links;
 
@@ -87,7 +87,7 @@ fn serve(file: &File, request: &HeaderMap) -> Response {
     if file.plain.is_empty() {
         return Page::new("This executable has no console")
             .status(StatusCode::NOT_IMPLEMENTED)
-            .text("Install a release, or run `make console` in the source directory and rebuild.")
+            .text("Install a release, or install Node.js and npm and build Hydrascale again.")
             .into_response();
     }
     let headers = [
@@ -157,7 +157,7 @@ mod tests {
     async fn a_build_without_the_bundle_says_how_to_get_it() {
         let response = serve(&File { plain: b"", ..BUILT }, &HeaderMap::new());
         assert_eq!(response.status(), StatusCode::NOT_IMPLEMENTED);
-        assert!(text(response).await.contains("make console"));
+        assert!(text(response).await.contains("Node.js"));
     }
 
     #[tokio::test]
