@@ -76,14 +76,14 @@ class Chart(Test):
     def test_the_previous_release_upgrades_with_its_values(self):
         self.cluster.load_image("previous")
         kubectl("create", "secret", "tls", "tls", "--cert=tls.crt", "--key=tls.key")
-        helm("--set=image.tag=previous,tlsSecret=tls,persistence.size=1Gi", chart=FILES / "previous-chart")
+        helm("--set=image.tag=previous,tlsSecret=tls", chart=FILES / "previous-chart")
         self.cluster.assign_address("hs", ADDRESS)
         self.wait_for_voters(3)
         laptop, server = self.log_in("laptop", "server")
         laptop.reach(server)
 
         secret, pods = bootstrap_secret(), uids("pod", *NAMES)
-        self.assertRegex(helm("--reuse-values"), r"WARNING: .*unknown.*\s+persistence")
+        self.assertNotIn("WARNING", helm("--reuse-values"))
         self.wait_for_rollout(pods)
         self.assertEqual(bootstrap_secret(), secret)
         laptop.restart()

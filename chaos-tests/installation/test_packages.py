@@ -4,7 +4,7 @@ import json
 import sqlite3
 
 from guest import Guest
-from host import DEPLOY, DIST, ROOTS, SUBNET, Test, run, until
+from host import DEPLOY, DIST, SUBNET, Test, run, until
 
 CONFIG = """server_url: http://127.0.0.1:8080
 listen_addr: 127.0.0.1:8080
@@ -35,32 +35,23 @@ class Packages(Test):
     def test_lintian_finds_no_error_in_the_deb(self):
         print(run("lintian", "--allow-root", "--fail-on", "error", DIST / "hydrascale.deb"))
 
-    def test_the_deb_keeps_state_and_configuration_from_0_1_0_to_its_removal(self):
-        guest = self.boot(ROOTS / "0.1.0/old.deb")
-        guest.run("apt-get install --yes /share/old.deb")
+    def test_the_deb_keeps_state_and_configuration_from_an_upgrade_to_its_removal(self):
+        guest = self.boot()
+        guest.run(INSTALL)
         state = self.start_replica(guest)
-        # 0.1.0 has no restart lock.
-        self.check_no_restart(guest, INSTALL, "restart lock")
-        guest.run("systemctl restart hydrascale")
+        self.check_restart(guest, INSTALL)
         self.check_service(guest, state)
         guest.run("apt-get remove --yes hydrascale; not systemctl is-active hydrascale; not test -L /usr/bin/headscale")
         guest.run(f"{INSTALL}; systemctl start hydrascale")
         self.check_service(guest, state)
         guest.run("apt-get purge --yes hydrascale; test ! -e /etc/hydrascale; ls -A /var/lib/hydrascale | grep .")
 
-    def test_the_rpm_keeps_state_and_configuration_from_0_1_0_to_its_removal(self):
-        guest = self.boot(ROOTS / "0.1.0/old.rpm", DIST / "hydrascale.rpm")
+    def test_the_rpm_keeps_state_and_configuration_from_an_upgrade_to_its_removal(self):
+        guest = self.boot(DIST / "hydrascale.rpm")
         # The database of rpm is empty in Debian.
-        guest.run("ln -s ../bin/update-alternatives /usr/sbin; rpm --install --nodeps /share/old.rpm")
+        guest.run("ln -s ../bin/update-alternatives /usr/sbin; rpm --install --nodeps /share/hydrascale.rpm")
         state = self.start_replica(guest)
-        upgrade = "rpm --upgrade --replacepkgs --nodeps /share/hydrascale.rpm 2>&1"
-        self.check_no_restart(guest, upgrade, "restart lock")
-        guest.run("systemctl restart hydrascale")
-        self.check_service(guest, state)
-        until("the cluster has a restart lock", lambda: guest.run("hydrascale cluster upgrade finalize --force", check=False))
-        process = show(guest, "MainPID")
-        output = guest.run(upgrade)
-        self.assertNotEqual(show(guest, "MainPID"), process, output)
+        self.check_restart(guest, "rpm --upgrade --replacepkgs --nodeps /share/hydrascale.rpm 2>&1")
         self.check_service(guest, state)
         guest.run("rpm --erase --nodeps hydrascale; not systemctl is-active hydrascale; ls -A /var/lib/hydrascale | grep .")
 
@@ -149,6 +140,11 @@ class Packages(Test):
         until("it serves", lambda: guest.run("curl -sf 127.0.0.1:8080/health/ready", check=False))
         guest.run("hydrascale users create alice")
         return guest.run(STATE)
+
+    def check_restart(self, guest, upgrade):
+        process = show(guest, "MainPID")
+        output = guest.run(upgrade)
+        self.assertNotEqual(show(guest, "MainPID"), process, output)
 
     def check_no_restart(self, guest, upgrade, reason):
         process = show(guest, "MainPID")
