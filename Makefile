@@ -3,14 +3,13 @@
 # make test           run the unit tests, the simulation's fixed seeds and one scenario of each kind
 #                     TEST=failover runs a group of scenarios, and FILTER=text the tests with that text in their name
 # make unit           run only the unit tests and the simulation's fixed seeds; also takes FILTER
-# make check          check format, lints, documentation, licences and dependencies; changes no source
+# make check          check format, lints, links, licences and dependencies; changes no source
 #
 # make test-ci        run the other scenarios of CI; also takes TEST
 # make test-compose   run the image and compose.yaml on Podman, as root; ALL=1 adds the slow tests
 # make gate           compare instructions, allocations and bytes with the expected ones
 # make chaos          inject faults into real clusters for some minutes, and check their histories
-# make release-check  run everything else on the executable that ships; takes hours, and resumes
-#                     LIST=1 prints the steps that have not passed on this commit, and STEP=text selects steps
+# make release-check  build the executable that ships, and test that file for about two hours
 # make simulate       run every command under 2,000 seeds of simulated faults; SEED=N SEEDS=1 repeats one seed
 # make bench          measure a release build beside BASELINE, etcd and derper; ROW=name selects rows
 #
@@ -19,7 +18,7 @@
 # make dist           build a release with its SBOM into DIST; `make packages` adds a deb and an rpm
 #
 # Each target installs what it needs, or prints the command that installs it. Builds, tools and results are in
-# HYDRASCALE_TEST_CACHE, ~/.cache/hydrascale by default. chaos-tests/long.mk describes the steps of release-check.
+# HYDRASCALE_TEST_CACHE, ~/.cache/hydrascale by default. chaos-tests/long.mk lists the other long commands.
 
 SHELL := /bin/bash
 HYDRASCALE_TEST_CACHE ?= $(HOME)/.cache/hydrascale
@@ -70,9 +69,9 @@ run: build
 	@exec $(SERVER) demo
 
 # TEST is a module of chaos-tests/tests/main.rs. TEST and FILTER include the scenarios of release-check, and FILTER
-# also those that run only on request. JOBS=N runs N tests at a time.
+# also the weekly ones and those that run only on request. JOBS=N runs N tests at a time.
 ifneq ($(FILTER),)
-TIERS := unit,test,ci,release,on-request
+TIERS := unit,test,ci,release,weekly,on-request
 else ifneq ($(TEST),)
 TIERS := test,ci,release
 else
@@ -101,7 +100,6 @@ check: setup-build
 	@$(STAGE) architecture .ci/architecture
 	@$(STAGE) planted-patches .ci/planted --check
 	@$(STAGE) clippy cargo clippy --locked --workspace --all-targets -- -D warnings
-	@RUSTDOCFLAGS="-D warnings" $(STAGE) docs cargo doc --locked --workspace --no-deps
 	@$(STAGE) workflows $$(.ci/tools --path actionlint) .github/workflows/*.yml
 	@$(STAGE) deny $(CARGO_DENY) --locked --workspace check licenses bans sources
 

@@ -1,19 +1,25 @@
-# Commands that take too long for CI. `make release-check` runs all of them, and each scenario alone.
+# Commands that take too long for CI.
 #
-# make scenarios      run the client scenarios with all versions of the official client
+# Steps of `make release-check`, besides `make docs` and `make test-compose`:
+# make test-release   run the scenarios of the tiers test, ci and release
 # make test-upgrade   upgrade replicas of the previous release, or of the revision PREVIOUS, one at a time under load
+# make test-packages  install and run the packages and cloud-init
+# make chaos-long     inject faults for more than an hour; the release check has ten of the runs
+#
+# Run by .github/workflows/weekly.yml, as are the last two above:
+# make test-weekly    run the scenarios of all regular tiers on a release build, and check their bounds on time
+# make scenarios      run the client scenarios with all versions of the official client
 # make crash-loop     kill replicas for CRASH_ROUNDS rounds, and check that no registration is lost
 # make audit-kills    check the audit log over 100 kills of the leader
 # make attack         attack every port of a replica from many addresses
-# make chaos-long     inject faults for hours
 # make steady         write on three continents with lossy links for TIME seconds (one hour), without an election
 # make soak           keep three replicas under churn for TIME seconds (two hours)
 # make year           keep the state machine under churn for a simulated year
-# make test-packages  install and run the packages and cloud-init
 # make test-chart     install, upgrade, scale and restore the Helm chart on a kubelet in a virtual machine
 # make test-processors  run the releases for amd64 and arm64 on emulated processors, in one cluster with native replicas
 # make cli-targets    check that the command line compiles for macOS and Windows
 # make msrv           check that the server and its tests compile with the minimum supported Rust version
+# make rustdoc        check the links and the markup of the documentation comments
 # make advisories     check the dependencies against RustSec's database; ADVISORY_DB=directory uses a clone of it
 # make simulate       run every command under 2,000 seeds of simulated faults
 # make search         grow each list and string of the inputs, and find those that cost too much
@@ -21,9 +27,9 @@
 # make planted        prove that the tests detect known bugs
 # make fuzz           fuzz every parser until it has had TIME seconds of CPU in all
 # make reproducible   build the release twice in different directories, and compare the files
-# make release-scripts  test the scripts of the release check and the release notes
+# make test-scripts   test the scripts of the release and of the linters
 #
-# Not steps of release-check:
+# Only on request:
 # make frozen         print the table of a frozen replica and a dead host behind each balancer
 # make coverage       print how many lines of each package the unit tests and the scenarios of CI run
 # make fixtures       store a backup, a data directory and a log of this release for the unit tests of later versions
@@ -31,10 +37,10 @@
 
 .PHONY: release-check scenarios test-upgrade crash-loop audit-kills attack chaos-long steady soak test-packages advisories \
   test-chart dist-arm64 test-processors cli-targets simulate search properties planted fuzz reproducible frozen coverage fixtures report \
-  release-scripts msrv year
+  test-scripts test-release test-weekly rustdoc msrv year
 
 CRASH_ROUNDS ?= 200
-export SIMULATION_TIERS := log attacker tailnets netmaps changes careless liveness cluster
+SIMULATION_TIERS := log attacker tailnets netmaps changes careless liveness cluster
 # End of the name of a directory of results, so that those of another executable do not count.
 OF_EXECUTABLE = $(if $(HYDRASCALE_BIN),-$(shell sha256sum "$(HYDRASCALE_BIN)" | cut -c1-16))
 # The revision that upgrade tests start from: the newest release before this commit. cde5a112 is 0.2.0, tagged or not.
@@ -45,14 +51,21 @@ PREVIOUS_COMMIT = $(shell git rev-parse --short --verify --quiet "$(PREVIOUS)^{c
 BUILD_PREVIOUS = $(STAGE) predecessor-build .ci/predecessor $(PREVIOUS_COMMIT)
 PREVIOUS_SERVER = $(HYDRASCALE_TEST_CACHE)/predecessor/$(PREVIOUS_COMMIT)/hydrascale
 
-# STEP=text selects steps, LIST=1 runs none, and JOBS=N runs N scenarios at once.
-# After a fix, REPEAT='A|B' keeps the results of all other steps.
-release-check: setup-build
-	@.ci/release-check $(if $(LIST),--list,"$(STEP)")
+release-check:
+	@.ci/release-check
 
-release-scripts:
+test-release: test-build
+	@$(STAGE) test-release .ci/test test,ci,release
+
+# Four scenarios at a time leave a release build enough CPU time to keep its bounds.
+test-weekly: test-build dist
+	@HYDRASCALE_BIN=$(DIST)/hydrascale HYDRASCALE_CHAOS_ALONE=1 JOBS=$(or $(JOBS),4) CI=true \
+	  $(STAGE) test-weekly .ci/test test,ci,release,weekly
+
+test-scripts:
 	@.ci/tools python
 	@$(STAGE) release-scripts python3 -B chaos-tests/installation/release_scripts.py
+	@$(STAGE) lint-script python3 -B chaos-tests/installation/lint_script.py
 
 scenarios: test-build
 	@$(STAGE) scenarios .ci/scenarios
@@ -78,7 +91,8 @@ attack: setup-build
 	  $(HYDRASCALE_TEST_CACHE)/attack/$(shell .ci/code-commit)-$(PROFILE_DIR)$(OF_EXECUTABLE)
 
 # RUNS=N SEED=N choose the runs, and JOBS=N performs N at once.
-# The cache keeps the results of each commit and the histories that failed.
+# The directory SERIES keeps the results of each commit and the histories that failed.
+SERIES ?= $(HYDRASCALE_TEST_CACHE)/chaos-long$(OF_EXECUTABLE)
 chaos-long: SERIES_PROFILE = $(or $(PROFILE),checked)
 chaos-long: setup-build
 	@.ci/tools namespace faketime haproxy curl python pebble tailscale porcupine
@@ -86,7 +100,7 @@ chaos-long: setup-build
 	@$(STAGE) chaos-build cargo build --locked --workspace --profile $(SERIES_PROFILE) --test simulation \
 	  $(SERVER_TARGET) --bin chaos
 	@$(STAGE) chaos-long .ci/report $(SERIES_DIR)/chaos long \
-	  --dir $(HYDRASCALE_TEST_CACHE)/chaos-long$(OF_EXECUTABLE) $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED)) \
+	  --dir $(SERIES) $(if $(RUNS),--runs $(RUNS)) $(if $(SEED),--seed $(SEED)) \
 	  $(if $(JOBS),--jobs $(JOBS))
 
 steady: setup-build
@@ -125,6 +139,9 @@ cli-targets:
 msrv: setup-build
 	@rust=$$(.ci/tools --path rust-minimum) && PATH=$$rust:$$PATH CARGO_TARGET_DIR=$(HYDRASCALE_TEST_CACHE)/msrv \
 	  $(STAGE) msrv cargo check --locked --workspace --all-targets --keep-going
+
+rustdoc: setup-build
+	@RUSTDOCFLAGS="-D warnings" $(STAGE) rustdoc cargo doc --locked --workspace --no-deps
 
 advisories:
 	@$(STAGE) advisories .ci/advisories $(ADVISORY_DB)

@@ -20,7 +20,7 @@ concurrency:
 jobs:
   ci:
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: ${{ inputs.command && 360 || 90 }}
     # The tests use Debian's packages. A container needs privileges to create namespaces.
     container:
       image: rust:1.95.0-bookworm
@@ -38,6 +38,12 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: "20"
+      # Keycloak needs a newer Java than Debian's.
+      - if: inputs.command == 'make test-weekly'
+        uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: "21"
       # SeaweedFS comes from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
         with:
@@ -56,12 +62,22 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: ${{ inputs.command || '.ci/run' }}
         # Less than the job's limit, so that the cache is still saved.
-        timeout-minutes: 160
+        timeout-minutes: ${{ inputs.command && 340 || 75 }}
         env:
           # A client may need a newer Go than the installed one.
           GOTOOLCHAIN: auto
           # Incremental files would not fit into the cache of a repository.
           CARGO_INCREMENTAL: "0"
+      - if: ${{ !cancelled() && inputs.command }}
+        uses: actions/upload-artifact@v4
+        with:
+          name: results of ${{ inputs.command }}
+          path: |
+            ~/.cache/hydrascale/report
+            ~/.cache/hydrascale/records
+            ~/.cache/hydrascale/chaos-long
+            ~/.cache/hydrascale/fuzz/faults
+          if-no-files-found: ignore
       # A failed run saves its progress under another key, so that a later run can still save the complete cache.
       - if: ${{ !cancelled() && !inputs.command && steps.cache.outputs.cache-hit != 'true' }}
         uses: actions/cache/save@v4

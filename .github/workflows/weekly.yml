@@ -1,4 +1,5 @@
-# Checks that are too slow for each commit, or whose result changes without a commit.
+# Checks that are too slow for each commit or for the release check, or whose result changes without a commit.
+# chaos-tests/long.mk describes the targets.
 name: Weekly
 
 on:
@@ -13,7 +14,21 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        command: [make advisories, make test-compose ALL=1, make test-packages]
+        command:
+          - make --keep-going advisories rustdoc msrv cli-targets test-scripts
+          - make simulate
+          - make --keep-going planted year properties
+          - make search
+          - make fuzz
+          - make soak
+          - make --keep-going chaos-long steady
+          - make --keep-going attack crash-loop audit-kills
+          - make test-weekly
+          - make scenarios
+          - make --keep-going test-packages reproducible
+          - make test-compose ALL=1
+          - make test-chart
+          - make test-processors
     uses: ./.github/workflows/ci.yml
     with:
       command: ${{ matrix.command }}

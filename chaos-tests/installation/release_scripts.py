@@ -1,7 +1,6 @@
 """The release scripts, in a small repository whose steps take no time."""
 
 import os
-import shutil
 import subprocess
 import tempfile
 import unittest
@@ -9,25 +8,16 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 PROGRAMS = {
-    "bin/runner": """case $3 in
-        '') printf '%s\\tcurl\\n' "failover::a leader's [disk] dies" failover::second guides::README $NEW_SCENARIO ;;
-        "$FAILING") exit 1 ;;
-        "$SKIPPED") echo 'test result: ok. 0 passed; 0 failed; 1 ignored' ;;
-        *) echo 'test result: ok. 1 passed; 0 failed; 0 ignored' ;;
+    "bin/make": """case $1 in
+        dist) mkdir -p "${2#DIST=}"; echo built >"${2#DIST=}/hydrascale" ;;
+        *) echo "$1 $(cat "$HYDRASCALE_BIN")" >>"$HYDRASCALE_TEST_CACHE/calls"; [ "$1" != "$FAILING" ] ;;
     esac""",
-    "bin/make": 'case $1 in dist*) out=${2#DIST=}${1#dist}; mkdir -p "$out"; echo "$COMPILER" | cat - src/main.rs >"$out/hydrascale";; *) $MEANWHILE; [ "$*" != "$FAILING" ]; esac',
-    ".ci/scenario-runner": "echo runner",
-    ".ci/tools": "",
-    ".ci/report": "",
 }
+INPUTS = "HYDRASCALE_CONFORMANCE_DIR=. HYDRASCALE_SEEDS_DIR=."
 FILES = {
     "Cargo.toml": '[workspace.package]\nversion = "1.2.3"\n',
     "deploy/helm/hydrascale/Chart.yaml": "version: 1.2.3\nappVersion: 1.2.3\n",
     ".github/CHANGELOG.md": "## 1.2.3 (not released yet)\nNews\n",
-    "chaos-tests/fuzz/corpus/derp.base64": "",
-    "chaos-tests/fuzz/corpus/stun.base64": "",
-    "src/console/guides.txt": "",
-    "src/main.rs": "first",
 }
 
 
@@ -37,7 +27,7 @@ class Release(unittest.TestCase):
         self.repository, self.cache = home / "repository", home / "cache"
         self.repository.mkdir()
         self.shell("git init --quiet")
-        scripts = [f".ci/{name}" for name in ["release-check", "release-notes", "code-commit", "version"]]
+        scripts = [f".ci/{name}" for name in ["release-check", "release-notes", "version"]]
         programs = {name: f"#!/bin/sh\n{text}\n" for name, text in PROGRAMS.items()}
         self.commit(FILES | programs | {name: (ROOT / name).read_text() for name in scripts})
 
@@ -55,55 +45,20 @@ class Release(unittest.TestCase):
             file.chmod(0o755)
         self.shell("git add . && git -c user.name=test -c user.email=test@example.com commit --quiet --message change")
 
-    def check(self, variables="", succeeds=True, step=""):
-        """Returns the steps that the release check runs."""
-        output = self.shell(f"SIMULATION_TIERS='log cluster' {variables} .ci/release-check {step}", succeeds)
-        return [line.removeprefix("==> ") for line in output.splitlines() if line.startswith("==> ")]
+    def calls(self):
+        return (self.cache / "calls").read_text().splitlines()
 
-    def test_another_machine_continues_only_with_the_same_executable(self):
-        self.check("FAILING=failover::second", succeeds=False)
-        shutil.rmtree(self.cache)
-        self.assertEqual(self.check(), ["dist", "failover::a leader's [disk] dies", "failover::second"])
-        shutil.rmtree(self.cache)
-        steps = self.check("COMPILER=other")
-        self.assertIn("soak", steps)
-        self.assertNotIn("fuzz/stun", steps)
+    def test_every_call_runs_all_steps_on_the_file_that_it_has_built(self):
+        output = self.shell(f"{INPUTS} FAILING=test-upgrade .ci/release-check", succeeds=False)
+        self.assertRegex(output, r"(?s)test-upgrade +\d+  FAILED.*chaos-long +\d+  passed.*total +\d+  FAILED")
+        first = self.calls()
+        self.assertEqual({call.split()[1] for call in first}, {"built"})
+        self.assertRegex(self.shell(f"{INPUTS} .ci/release-check"), r"total +\d+  passed")
+        self.assertEqual(self.calls(), first + first)
 
-    def test_another_machine_repeats_no_finished_simulation_tier(self):
-        self.check("FAILING='simulate TIER=cluster'", succeeds=False)
-        shutil.rmtree(self.cache)
-        self.assertEqual(self.check(), ["simulate/cluster", "dist"])
-
-    def test_the_full_name_of_a_step_selects_no_other_step(self):
-        self.assertEqual(self.check("NEW_SCENARIO=failover::yearly", succeeds=False, step="year"), ["year"])
-        self.assertEqual(self.check(succeeds=False, step="dist"), ["dist"])
-        self.assertEqual(self.check(succeeds=False, step="fuzz/"), ["fuzz/derp", "fuzz/stun"])
-
-    def test_a_parallel_run_records_neither_failed_nor_skipped_scenarios(self):
-        self.check("JOBS=2 FAILING=failover::second SKIPPED=guides::README", succeeds=False)
-        self.assertEqual(self.check(), ["failover::second", "guides::README"])
-
-    def test_a_step_keeps_the_hash_of_a_build_that_finished_while_it_ran(self):
-        self.check("MEANWHILE='.ci/release-check dist'", succeeds=False, step="year")
-        self.assertIn("SHA-256 of dist:", self.shell("cat .github/RELEASE_CHECK.md"))
-
-    def test_a_fix_repeats_the_named_steps_and_records_the_others_as_carried_over(self):
-        self.check()
-        before = self.shell(".ci/code-commit")
-        self.commit({"src/main.rs": "fixed"})
-        self.assertEqual(self.check(succeeds=False), [])
-        self.assertEqual(self.check("REPEAT='soak|typo'", succeeds=False), [])
-        self.assertEqual(self.check("REPEAT='soak|guides::'"), ["dist", "dist-arm64", "guides::README", "soak"])
-        self.assertEqual(self.check(), [])
-        repeated, carried = self.shell("cat .github/RELEASE_CHECK.md").split(f"## Carried over from {before}")
-        self.assertIn("soak", repeated)
-        self.assertIn("failover::(2)", carried)
-
-    def test_the_summary_covers_neither_new_scenarios_nor_changed_guides(self):
-        self.check()
-        self.assertEqual(self.check("NEW_SCENARIO=failover::third"), ["failover::third"])
-        self.commit({"README.md": "changed"})
-        self.assertIn("guides::README", self.check())
+    def test_the_check_needs_its_inputs_and_a_clean_checkout(self):
+        self.assertIn("HYDRASCALE_CONFORMANCE_DIR", self.shell(".ci/release-check", succeeds=False))
+        self.assertIn("commit your changes", self.shell(f"touch new; {INPUTS} .ci/release-check", succeeds=False))
 
     def test_only_a_tag_needs_a_date_in_the_changelog(self):
         self.assertEqual(self.shell(".ci/release-notes ''"), "News\n")

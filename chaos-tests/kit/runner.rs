@@ -75,7 +75,7 @@ impl Context {
     }
 
     /// Prints a measured time, and checks its bound if the scenario has the machine to itself. Beside
-    /// other scenarios a time proves nothing. `make release-check` runs every scenario alone.
+    /// other scenarios a time proves nothing. `make test-weekly` checks the bounds of all scenarios.
     pub fn check_time(&self, what: &str, took: Duration, bound: Duration) -> Result<()> {
         self.measured(what, format!("{took:.2?}"));
         let is_kept = took <= bound || !self.alone;

@@ -4,7 +4,6 @@ COMMAND runs first. It writes its figures as NAME.json into the directory HYDRAS
 figures of that name in `report/results`, also if the command fails or is interrupted, and its exit code is returned.
 """
 
-import hashlib
 import json
 import os
 import signal
@@ -32,20 +31,6 @@ def current_commit():
     return subprocess.check_output([ROOT / ".ci/code-commit"], text=True).strip()
 
 
-def release_check(commit):
-    """Yields the paragraphs on the steps of `make release-check`, and on the files that they have tested."""
-    directory = DIR.parent / "release-check" / commit
-    if not (directory / "steps.tsv").exists():
-        yield "Not run."
-        return
-    steps = [line.split("\t") for line in (directory / "steps.tsv").read_text().splitlines()]
-    passed = sum(verdict.startswith("passed") for _, verdict in steps)
-    yield f"{passed} of {len(steps)} steps of `make release-check` have passed. These executables were tested:"
-    files = sorted(directory.glob("dist*/hydrascale"))
-    yield sections.table(["step", "SHA-256"], [(file.parent.name, hashlib.sha256(file.read_bytes()).hexdigest()) for file in files])
-    yield sections.table(["step", "result"], steps)
-
-
 def record(command):
     """Runs a command, stores the figures that it writes, and returns its exit code."""
     commit = current_commit()
@@ -71,7 +56,6 @@ def generate():
     for title, (prefixes, write) in sections.ALL.items():
         own = {name: step_figures for name, step_figures in figures.items() if name.startswith(prefixes)}
         parts += [f"## {title}", *(write(own) if own else ["Not run."])]
-    parts += ["## Release check", *release_check(commit)]
     (DIR / "REPORT.md").write_text("\n\n".join(parts) + "\n")
     if "soak" in figures or "year" in figures:
         (DIR / "soak.svg").write_text(plot.draw(figures.get("soak"), figures.get("year")))

@@ -59,7 +59,7 @@ pub(crate) fn group() -> Group {
             "a killed replica refuses reconnecting clients and never accepts and drops them" => refuse,
             "simulated clients follow the model over a kill, and hs-load reports every failure" => simulated_clients,
         })
-        .release(scenarios! {
+        .weekly(scenarios! {
             LIMIT, NEEDS_RUST;
             "Tailscale's Rust client exchanges traffic before and after its replica is killed" => rust_client,
         })

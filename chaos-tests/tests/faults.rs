@@ -27,7 +27,7 @@ pub(crate) fn group() -> Group {
         })
         .ci(short_scenarios())
         .release(variants())
-        .release(slow_scenarios())
+        .weekly(slow_scenarios())
         .release(scenarios! {
             LONG_LIMIT, &[Program::Server, Program::Faketime];
             "clock: two that are two years ahead for 70 s erase nothing" => leader_clock::majority,

@@ -38,7 +38,10 @@ macro_rules! table {
 }
 
 pub(crate) fn group() -> Group {
-    Group::new("frozen").ci(short_scenarios()).release(release_scenarios())
+    Group::new("frozen")
+        .ci(short_scenarios())
+        .release(release_scenarios())
+        .weekly(other_balancers())
 }
 
 fn short_scenarios() -> Vec<Scenario> {
@@ -54,7 +57,7 @@ fn short_scenarios() -> Vec<Scenario> {
     all
 }
 
-/// Returns variants and slow scenarios. `make frozen` runs those that start with "clients leave".
+/// Returns variants and slow scenarios.
 fn release_scenarios() -> Vec<Scenario> {
     let mut all = scenarios! {
         LONG_LIMIT, NEEDS;
@@ -73,14 +76,6 @@ fn release_scenarios() -> Vec<Scenario> {
     all.extend(table! {
         silent::measure;
         "clients leave a dead host: HAProxy" => Haproxy, Haproxy, DeadHost;
-        "clients leave a frozen replica: nginx" => Nginx, Proxy(Nginx), Frozen;
-        "clients leave a dead host: nginx" => Nginx, Proxy(Nginx), DeadHost;
-        "clients leave a frozen replica: Caddy" => CaddyProxy, Proxy(Caddy), Frozen;
-        "clients leave a dead host: Caddy" => CaddyProxy, Proxy(Caddy), DeadHost;
-        "clients leave a frozen replica: Traefik" => Traefik, Proxy(Traefik), Frozen;
-        "clients leave a dead host: Traefik" => Traefik, Proxy(Traefik), DeadHost;
-        "clients leave a frozen replica: no balancer" => Server, Direct, Frozen;
-        "clients leave a dead host: no balancer" => Server, Direct, DeadHost;
     });
     all.extend(table! {
         relays::measure;
@@ -90,6 +85,22 @@ fn release_scenarios() -> Vec<Scenario> {
         "another relay stands in for a killed leader" => Haproxy, Failure::Killed, Leader;
         "another relay stands in for the dead host of a follower" => Haproxy, Failure::DeadHost, Follower;
         "another relay stands in for the dead host of the leader" => Haproxy, Failure::DeadHost, Leader;
+    });
+    all
+}
+
+/// Returns the scenarios without HAProxy. `make frozen` runs all that start with "clients leave".
+fn other_balancers() -> Vec<Scenario> {
+    let mut all = Vec::from(table! {
+        silent::measure;
+        "clients leave a frozen replica: nginx" => Nginx, Proxy(Nginx), Frozen;
+        "clients leave a dead host: nginx" => Nginx, Proxy(Nginx), DeadHost;
+        "clients leave a frozen replica: Caddy" => CaddyProxy, Proxy(Caddy), Frozen;
+        "clients leave a dead host: Caddy" => CaddyProxy, Proxy(Caddy), DeadHost;
+        "clients leave a frozen replica: Traefik" => Traefik, Proxy(Traefik), Frozen;
+        "clients leave a dead host: Traefik" => Traefik, Proxy(Traefik), DeadHost;
+        "clients leave a frozen replica: no balancer" => Server, Direct, Frozen;
+        "clients leave a dead host: no balancer" => Server, Direct, DeadHost;
     });
     all.extend(table! {
         silent::idle;

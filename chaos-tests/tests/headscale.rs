@@ -31,8 +31,8 @@ pub(crate) fn group() -> Group {
         .release(import::one_port::release_scenarios())
         .release(import::release_scenarios())
         .release(monitoring::prometheus::release_scenarios())
-        .release(kubernetes::release_scenarios())
+        .weekly(kubernetes::release_scenarios())
         .release(conformance::release_scenarios())
         .release(schemathesis::scenarios())
-        .release(schemathesis::release_scenarios())
+        .weekly(schemathesis::release_scenarios())
 }

@@ -29,7 +29,7 @@ pub(crate) fn group() -> Group {
         LIMIT, NEEDS;
         "access follows Keycloak, and each fault names its cause" => all,
     };
-    Group::new("keycloak").release(ignored)
+    Group::new("keycloak").weekly(ignored)
 }
 
 /// The steps share one Keycloak, whose start takes a minute.

@@ -81,6 +81,8 @@ pub(super) enum Tier {
     Ci,
     /// `make release-check`.
     Release,
+    /// `make test-weekly`.
+    Weekly,
     /// Only a command that names the scenario.
     OnRequest,
 }
@@ -113,6 +115,13 @@ impl Group {
     #[must_use]
     pub fn release(self, scenarios: impl IntoIterator<Item = Scenario>) -> Self {
         self.with(Tier::Release, scenarios)
+    }
+
+    /// Adds scenarios that `make test-weekly` runs: those that occupy the machine for minutes, and
+    /// those whose tools take minutes to install.
+    #[must_use]
+    pub fn weekly(self, scenarios: impl IntoIterator<Item = Scenario>) -> Self {
+        self.with(Tier::Weekly, scenarios)
     }
 
     /// Adds measurements and scenarios with a special set-up, which run only if they are named.

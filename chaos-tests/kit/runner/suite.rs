@@ -52,7 +52,8 @@ pub(super) fn run(groups: Vec<Group>) -> Result<ExitCode> {
 
 fn tiers(names: &str) -> Result<Vec<Tier>> {
     let tier = |name| {
-        let unknown = |_| anyhow!("{TIERS}: no tier {name:?}; use test, ci, release or on-request");
+        let unknown =
+            |_| anyhow!("{TIERS}: no tier {name:?}; use test, ci, release, weekly or on-request");
         Tier::from_str(name, false).map_err(unknown)
     };
     names.split_terminator(',').map(tier).collect()
