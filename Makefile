@@ -2,7 +2,8 @@
 # make install        build a release, and install it as PREFIX/bin/hydrascale (default /usr/local)
 # make test           run the unit tests, the simulation's fixed seeds and one scenario of each kind
 #                     TEST=failover runs a group of scenarios, and FILTER=text the tests with that text in their name
-# make unit           run only the unit tests and the simulation's fixed seeds; also takes FILTER
+# make unit           run only the unit tests and the simulation's fixed seeds
+#                     PACKAGE=state builds and runs only that package's tests; FILTER=text also builds only what it needs
 # make check          check format, lints, links, licences and dependencies; changes no source
 #
 # make test-ci        run the other scenarios of CI; also takes TEST
@@ -60,7 +61,8 @@ endif
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help run test unit test-ci test-compose check gate chaos console docs dist install packages first-run build test-build setup-build
+.PHONY: help run test unit test-ci test-compose check gate chaos console docs dist install packages first-run build test-build setup-build \
+  setup-rust
 
 help:
 	@sed -n '/^$$/q;s/^# \{0,1\}//p' Makefile
@@ -80,8 +82,14 @@ endif
 test: test-build
 	@$(STAGE) test .ci/test $(TIERS) "$(TEST)" "$(FILTER)"
 
+ifeq ($(PACKAGE)$(FILTER),)
 unit: test-build
-	@$(STAGE) unit .ci/test unit "" "$(FILTER)"
+	@$(STAGE) unit .ci/test unit
+else
+unit: setup-rust
+	@packages=$$(.ci/select-packages "$(PACKAGE)" "$(FILTER)") && \
+	  HYDRASCALE_TEST_PACKAGES=$$packages $(STAGE) unit .ci/test unit "" "$(FILTER)"
+endif
 
 test-ci: test-build
 	@$(STAGE) test-ci .ci/test ci "$(TEST)"
@@ -150,10 +158,12 @@ build: setup-build
 test-build: setup-build
 	@$(STAGE) test-build $(TEST_BUILD) --tests
 
+setup-build: setup-rust
+	@deploy/build/console bundle
+
 # All goals except run and build need Python for .ci/tools.
-setup-build:
+setup-rust:
 	@deploy/build/packages build $(if $(filter-out run build,$(MAKECMDGOALS)),python)
 	@$(STAGE) rocksdb deploy/build/rocksdb
-	@deploy/build/console bundle
 
 include benches/bench.mk chaos-tests/long.mk
