@@ -28,6 +28,8 @@ CARGO_TARGET_DIR ?= $(HYDRASCALE_TEST_CACHE)/target
 ROCKSDB_KEY := $(shell cat .cargo/config.toml <(grep -A2 'name = "librocksdb-sys"' Cargo.lock) | sha256sum 2>/dev/null | cut -c1-16)
 ROCKSDB_LIB_DIR ?= $(HYDRASCALE_TEST_CACHE)/rocksdb/$(ROCKSDB_KEY)
 export HYDRASCALE_TEST_CACHE CARGO_TARGET_DIR ROCKSDB_LIB_DIR
+# rustc allocates with jemalloc, and is faster with huge pages.
+export MALLOC_CONF ?= thp:always,metadata_thp:always
 
 STAGE := deploy/build/stage
 CARGO_DENY = $$(.ci/tools --path cargo-deny)
@@ -62,7 +64,7 @@ endif
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
 .PHONY: help run test unit test-ci test-compose check gate chaos console docs dist install packages first-run build test-build setup-build \
-  setup-rust
+  setup-rust check-sources gate-build chaos-build programs-build
 
 help:
 	@sed -n '/^$$/q;s/^# \{0,1\}//p' Makefile
@@ -98,29 +100,31 @@ test-ci: test-build
 test-compose: $(if $(HYDRASCALE_BIN),,test-build)
 	@$(STAGE) compose .ci/compose $(or $(HYDRASCALE_BIN),$(SERVER)) "$(FILTER)"
 
-check: setup-build
+check: check-sources
+	@$(STAGE) clippy cargo clippy --locked --workspace --all-targets -- -D warnings
+
+# CI runs Clippy as a part of its build instead (.ci/rustc-with-clippy).
+check-sources: setup-build
 	@.ci/tools python
 	@$(STAGE) format cargo fmt --all --check
 	@$(STAGE) names .ci/names
+	@$(STAGE) lint .ci/lint
 	@$(STAGE) console deploy/build/console check
 	@$(STAGE) links python3 -B deploy/site/links.py
 	@$(STAGE) fresh-clone python3 -B chaos-tests/installation/fresh_clone.py
 	@$(STAGE) architecture .ci/architecture
 	@$(STAGE) planted-patches .ci/planted --check
-	@$(STAGE) clippy cargo clippy --locked --workspace --all-targets -- -D warnings
 	@$(STAGE) workflows $$(.ci/tools --path actionlint) .github/workflows/*.yml
 	@$(STAGE) deny $(CARGO_DENY) --locked --workspace check licenses bans sources
 
 # UPDATE=1 replaces the expected figures. PROFILES=directory keeps the profile of each workload, for callgrind_annotate.
-gate: setup-build
+gate: gate-build
 	@.ci/tools valgrind
-	@$(STAGE) gate-build $(TEST_BUILD) --bin cost-gate
 	@$(STAGE) gate $(GATE) $(if $(UPDATE),--update) $(if $(PROFILES),--profiles $(PROFILES))
 
 # SEED=N repeats the runs of a seed.
-chaos: setup-build
+chaos: chaos-build
 	@.ci/tools namespace faketime porcupine
-	@$(STAGE) chaos-build $(CHAOS_BUILD)
 	@$(STAGE) chaos .ci/chaos $(CARGO_TARGET_DIR)/debug/chaos $(SEED)
 
 console:
@@ -157,6 +161,15 @@ build: setup-build
 
 test-build: setup-build
 	@$(STAGE) test-build $(TEST_BUILD) --tests
+
+gate-build: setup-build
+	@$(STAGE) gate-build $(TEST_BUILD) --bin cost-gate
+
+chaos-build: setup-build
+	@$(STAGE) chaos-build $(CHAOS_BUILD)
+
+programs-build: setup-build
+	@$(STAGE) programs-build $(TEST_BUILD) --bins
 
 setup-build: setup-rust
 	@deploy/build/console bundle
