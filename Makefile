@@ -43,7 +43,7 @@ BASELINE_SERVER = $(HYDRASCALE_TEST_CACHE)/predecessor/$(BASELINE_COMMIT)/hydras
 # workspace and a test, so that nothing is compiled twice.
 TEST_BUILD := cargo build --locked --workspace --test scenarios --bin hydrascale
 # The features that the tests select, for a build of the server alone.
-TEST_FEATURES := $(patsubst %,--features hydrascale-%/testing,api cluster config control identity migration netmap raft relay)
+TEST_FEATURES := $(patsubst %,--features hydrascale-%/testing,api cluster control identity migration netmap raft relay)
 RELEASE_BUILD := cargo build --locked --release --workspace --bin hydrascale
 # The long tests need no server of their own if HYDRASCALE_BIN names one.
 SERVER_TARGET := $(if $(HYDRASCALE_BIN),,--bin hydrascale)

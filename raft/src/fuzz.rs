@@ -3,7 +3,6 @@
 use hydrascale_peer_proto::raft::v1 as pb;
 use prost::Message;
 
-use crate::log::codec::Vote;
 use crate::membership::bootstrap::open_greeting;
 use crate::membership::setup;
 use crate::replication::network::message;

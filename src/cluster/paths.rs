@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hydrascale_proto::state::v1 as pb;
-use hydrascale_state::{Node, PathReport, Paths, PathsVersion};
-use hydrascale_types::{NodeId, ReplicaId, TailnetId};
+use hydrascale_state::{Node, PathReport, Paths};
+use hydrascale_types::{ReplicaId, TailnetId};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;

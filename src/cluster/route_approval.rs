@@ -203,10 +203,8 @@ pub(crate) fn next_update(
             (Op::ApproveRoutes(approval), Some(action))
         }
     };
-    let mut target = format!("node {}", node.id);
-    if is_0_2 {
-        target += &format!(" ({}), policy version {}", node.given_name, permissions.version());
-    }
+    let target =
+        format!("node {} ({}), policy version {}", node.id, node.given_name, permissions.version());
     let event = action.map(|action| AuditEvent {
         actor: "policy".to_owned(),
         source: None,

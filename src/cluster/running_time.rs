@@ -6,7 +6,7 @@ use hydrascale_config::Config;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1::RecordRunningTime;
 use hydrascale_proto::state::v1::command::Op;
-use hydrascale_state::{RunningTime, required_level};
+use hydrascale_state::RunningTime;
 use hydrascale_types::Timestamp;
 use tokio::time::sleep;
 

@@ -14,7 +14,7 @@ use crate::report::{Check, Check::Cluster, Report};
 
 pub(crate) async fn fetch(client: ClientConfig) -> Result<ClusterReport, ClientError> {
     let client = ApiClient::new(client)?;
-    Ok(client.call(GET_CLUSTER_STATUS.call([])).await?)
+    client.call(GET_CLUSTER_STATUS.call([])).await
 }
 
 /// Adds the warnings, and the faults that `cluster status` shows in its headline and its table.

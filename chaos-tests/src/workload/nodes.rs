@@ -17,7 +17,7 @@ use tokio::{task::JoinSet, time::timeout};
 use super::{
     api::{ApiRequest, Reply},
     client::{Client, spawn_each},
-    connections, credentials,
+    connections,
 };
 use crate::{
     history::{Answer, ListedNode, Op},
@@ -222,7 +222,7 @@ async fn delete(client: &mut Client, known: &mut Vec<ListedNode>) -> Result<()> 
 fn nodes_of(body: &Value) -> Result<Vec<ListedNode>> {
     let is_foreign = |node: &Value| {
         let name = node["name"].as_str().unwrap_or_default();
-        name.starts_with(connections::PREFIX) || name.starts_with(credentials::PREFIX)
+        name.starts_with(connections::PREFIX)
     };
     body["nodes"]
         .as_array()

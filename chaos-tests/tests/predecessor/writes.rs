@@ -49,7 +49,7 @@ impl Writes {
     pub(super) async fn wait_for_enough(&self) -> Result<()> {
         let created = &self.administrator.created;
         let is_enough = async || (created.load(Ordering::Relaxed) >= 2 * WRITES_MIN).then_some(());
-        wait::until("enough writes are acknowledged", SETTLE_LIMIT, is_enough).await
+        wait::until("enough writes are acknowledged", SETTLE_LIMIT, is_enough).await.map(drop)
     }
 
     /// Stops writing, and checks that every replica has all acknowledged writes.

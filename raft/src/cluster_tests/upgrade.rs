@@ -329,10 +329,10 @@ async fn every_replica_stores_one_migration_and_later_drops_the_log_before_it() 
     let last = cluster.replicas[0].add(DOUBLED, 1).await.index;
     for at in 0..3 {
         cluster.replicas[at].replica().wait_applied(last, TIMEOUT).await.unwrap();
-        assert_eq!(cluster.replicas[at].replica().status().purged_index, 0);
+        assert_eq!(cluster.replicas[at].replica().status().borrow().purged_index, 0);
         // The next version cannot apply the entries from before the raise.
         restart(&mut cluster, at, Levels { min: NEW.max, ..NEW }).await;
-        assert!(cluster.replicas[at].replica().status().purged_index >= last);
+        cluster.replicas[at].until("a purged log", |now| now.purged_index >= last).await;
         assert_eq!(cluster.replicas[at].sums.get(DOUBLED), 7);
     }
 }

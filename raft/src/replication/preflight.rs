@@ -5,7 +5,7 @@ use std::time::Duration;
 use hydrascale_peer_proto::raft::v1::{PreflightReply, PreflightRequest};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::core::Core;
 use super::network::ConnectionClass;

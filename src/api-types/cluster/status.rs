@@ -4,7 +4,7 @@
 //! Fields that an older replica does not send have their default value.
 
 use hydrascale_admin::{MemberStatus, Status};
-use hydrascale_findings::{Finding, FindingCode};
+use hydrascale_findings::Finding;
 use hydrascale_types::{RegionId, ReplicaId, ReplicaNames, Timestamp};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;

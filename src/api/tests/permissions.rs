@@ -204,8 +204,7 @@ async fn a_limited_key_does_not_learn_which_node_has_a_name() {
 }
 
 pub(crate) async fn start() -> TestTailnet {
-    let tailnet = TestTailnet::new().await;
-    tailnet
+    TestTailnet::new().await
 }
 
 /// Creates a user with this role and name, and returns a key of the user.

@@ -7,7 +7,7 @@ use hydrascale_api_types::creators::{
 use hydrascale_api_types::{Empty, NoBody, Warnings};
 use hydrascale_proto::state::v1::{ConfirmSecret, OffboardUser, RevokeStolen, RotateClientSecret};
 use hydrascale_state::secret::{SecretKind, SecretText};
-use hydrascale_state::{Entity, Leftover, Part, State, User};
+use hydrascale_state::{Entity, Part, State, User};
 use hydrascale_types::{Timestamp, UserId};
 
 use super::nodes::permissions;

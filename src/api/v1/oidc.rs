@@ -13,10 +13,9 @@ use hydrascale_identity::oidc::TestId;
 use hydrascale_proto::state::v1::DecideGrace;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_state::User;
-use hydrascale_state::rights::Rights;
 
 use crate::call::Call;
-use crate::error::{ApiError, ApiResult, ErrorKind};
+use crate::error::{ApiError, ApiResult};
 use crate::routes::{Path, Routes};
 
 pub(crate) fn routes() -> Routes {
@@ -99,7 +98,7 @@ mod tests {
     use serde_json::json;
 
     use crate::testing::TestTailnet;
-    use crate::tests::permissions::{call, person, status};
+    use crate::tests::permissions::{person, status};
     use hydrascale_config::{Config, Environment};
 
     async fn with_provider() -> TestTailnet {

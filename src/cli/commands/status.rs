@@ -126,7 +126,7 @@ impl Status {
                     .filter(|request| request.state == RequestState::Waiting)
                     .count()
             }),
-            cluster: cluster.map(|report| ClusterHealth::of(report)),
+            cluster: cluster.map(ClusterHealth::of),
             warnings: profiles.flat_map(|profile| profile.warnings).collect(),
         })
     }

@@ -38,7 +38,7 @@ impl Sighting {
     }
 
     /// A replica that lacks the proof or the quorum must not hide another one that has them.
-    fn strength(&self) -> (bool, bool, bool, Trust) {
+    fn strength(&self) -> (bool, bool, Trust) {
         (self.is_proven(), self.other.has_quorum, self.trust)
     }
 

@@ -92,20 +92,17 @@ async fn each_tailnet_has_its_own_retention_also_while_it_is_idle() {
 
 #[tokio::test(start_paused = true)]
 async fn clocks_that_are_two_years_ahead_for_70_s_erase_nothing() {
-    for is_upgraded in [false, true] {
-        let (first, control) = Tailnet::builder().start().await;
-        let idle = first.create_tailnet("acme").await;
-        add_key(&first).await;
-        add_key(&idle).await;
-        if is_upgraded {}
-        start(&first, "").await;
-        control.advance(730 * DAY);
-        sleep(70 * MOMENT).await;
-        // The cluster time stays ahead until an operator resets it.
-        sleep(3 * MINUTE).await;
-        for cluster in [&first, &idle] {
-            assert_eq!((key_count(cluster), record_count(cluster, "ann")), (1, 1));
-        }
+    let (first, control) = Tailnet::builder().start().await;
+    let idle = first.create_tailnet("acme").await;
+    add_key(&first).await;
+    add_key(&idle).await;
+    start(&first, "").await;
+    control.advance(730 * DAY);
+    sleep(70 * MOMENT).await;
+    // The cluster time stays ahead until an operator resets it.
+    sleep(3 * MINUTE).await;
+    for cluster in [&first, &idle] {
+        assert_eq!((key_count(cluster), record_count(cluster, "ann")), (1, 1));
     }
 }
 

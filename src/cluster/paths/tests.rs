@@ -6,6 +6,8 @@ use futures::StreamExt;
 use hydrascale_types::RegionId;
 
 use super::table::ADOPT_AFTER;
+use hydrascale_types::NodeId;
+
 use super::*;
 use crate::testing::{Start as _, Tailnet, op};
 use crate::{Cluster, Limit, LocalControl};

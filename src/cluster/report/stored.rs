@@ -28,8 +28,7 @@ pub fn key_scopes_warning(state: &State) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::{Command, QuotaValue, UpdateTailnet};
-    use hydrascale_state::ApplyContext;
+    use hydrascale_proto::state::v1::{QuotaValue, UpdateTailnet};
 
     use super::*;
     use crate::Limit;

@@ -8,7 +8,7 @@ use hydrascale_cli::{Context, Count, Value};
 use hydrascale_cluster::Machine;
 use hydrascale_cluster::backup::SavedState;
 use hydrascale_raft::{
-    ContactResult, FEATURE_LEVELS, Loss, RecoverError, Replica, ReplicaConfig, StateVersion,
+    Cause, ContactResult, FEATURE_LEVELS, Loss, RecoverError, Replica, ReplicaConfig, StateVersion,
 };
 use hydrascale_server::raft_config;
 use tokio::task::spawn_blocking;
@@ -47,7 +47,7 @@ async fn stored_level(raft: &ReplicaConfig) -> anyhow::Result<Option<u32>> {
     let dir = raft.data_dir.clone();
     let stored = spawn_blocking(move || Replica::peek(&dir, &Machine::new())).await?;
     let unreadable =
-        |cause| anyhow!(cause).context(format!("cannot read {}", raft.data_dir.display()));
+        |cause: Cause| anyhow!(cause).context(format!("cannot read {}", raft.data_dir.display()));
     Ok(stored.map_err(unreadable)?.feature_level)
 }
 

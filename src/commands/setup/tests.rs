@@ -9,13 +9,13 @@ use std::process::Command;
 use clap::Parser;
 use hydrascale_cli::{Context, GlobalArgs, Output};
 use hydrascale_config::Environment;
-use hydrascale_raft::{Levels, SealingKeys};
+use hydrascale_raft::SealingKeys;
 use tempfile::TempDir;
 
 use super::host::Host;
 use super::plan::{Facts, Goal, Step, plan};
 use super::steps::Installer;
-use super::{SetupArgs, balancer, check_token_support, goal};
+use super::{SetupArgs, balancer, goal};
 use crate::tests::backup::backup;
 
 /// Nothing listens on this port.

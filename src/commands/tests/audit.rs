@@ -1,12 +1,7 @@
 //! Filters of `audit list`.
 
-use std::path::Path;
-
-use axum::Router;
-use hydrascale_api::testing::TestTailnet;
-
 use super::forms::Replica;
-use super::{call, serve_router, start_replica};
+use super::{call, start_replica};
 
 #[test]
 fn a_period_is_given_by_ages_or_times() {

@@ -1,6 +1,7 @@
 //! Tailscale's Rust client, which refuses a whole message for one value that the Go client accepts.
 
 use std::fmt;
+use std::net::IpAddr;
 
 use hydrascale_netmap_config::rust_client_takes_resolver;
 use hydrascale_state::Node;

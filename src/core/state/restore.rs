@@ -16,7 +16,7 @@ mod tests;
 pub(crate) mod undelete;
 mod users;
 
-use hydrascale_machine::{FEATURE_LEVELS, RowWrite};
+use hydrascale_machine::RowWrite;
 use hydrascale_proto::state::v1::{CommitRestore, Refusal, RefusalCode, RestoreStep, StageRestore};
 use hydrascale_types::{NodeKey, Timestamp};
 
@@ -25,7 +25,7 @@ use self::merge::{Merge, Target};
 use crate::apply::result::refuse;
 use crate::apply::txn::Txn;
 use crate::tables::{Record, Storage};
-use crate::{ApplyContext, QUOTAS, State, Tailnet, Undelete, reason};
+use crate::{QUOTAS, State, Tailnet, Undelete, reason};
 
 /// Size of the rows in a part. A larger row gets a part of its own.
 const PART_BYTES_MAX: usize = 256 << 10;

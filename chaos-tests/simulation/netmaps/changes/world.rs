@@ -8,7 +8,6 @@ use std::time::Duration;
 use hydrascale_cluster::testing::op;
 use hydrascale_cluster::{AuditEvent, JOBS, JobInput, ProposeError, spawn_route_approval};
 use hydrascale_generator::Generator;
-use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_netmap::NetmapInput;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Caller, Done};

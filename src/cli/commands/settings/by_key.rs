@@ -8,7 +8,6 @@ use hydrascale_api_types::v2::settings::{GET_SETTINGS, SettingsJson};
 use hydrascale_config::find_setting;
 use serde::Serialize;
 
-use crate::client::ClientError;
 use crate::context::Context;
 use crate::table::Table;
 

@@ -10,7 +10,6 @@ use hydrascale_api_types::{Endpoint, IdText};
 use hydrascale_config::OutputForm;
 
 use super::{owner, revert};
-use crate::client::{ApiClient, ClientError};
 use crate::context::Context;
 use crate::table::{Cell, Table};
 use crate::time;

@@ -11,7 +11,7 @@ use hydrascale_proto::state::v1::{Batch, BatchOutcome, Command, Outcome, outcome
 use super::commands::SavepointUse;
 use super::result::{OpResult, invalid};
 use super::txn::Txn;
-use super::work::{Work, entry_full};
+use super::work::entry_full;
 use crate::{State, reason};
 
 impl Txn<'_> {

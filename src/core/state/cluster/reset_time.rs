@@ -10,7 +10,7 @@ use hydrascale_proto::state::v1::{CliLoginRow, OauthTokenRow, ResetTime, SignInR
 use hydrascale_types::Timestamp;
 
 use crate::apply::result::{OpResult, done};
-use crate::apply::txn::{ApplyContext, Txn};
+use crate::apply::txn::Txn;
 use crate::dns::challenges::apply::CHALLENGE_LIFE;
 use crate::{
     ApiKey, CLI_LOGIN_LIFETIME, MapStream, Node, OAUTH_TOKEN_LIFETIME, PendingLogin, PreAuthKey,

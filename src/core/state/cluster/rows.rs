@@ -64,7 +64,8 @@ impl State {
             && self.noise_private_key() == other.noise_private_key()
     }
 
-    pub(crate) fn point_to(&mut self, first: &Self, entry: &Arc<TailnetEntry>) {
+    /// Makes an additional tailnet refer to the rows of the cluster in `first`.
+    pub fn point_to(&mut self, first: &Self, entry: &Arc<TailnetEntry>) {
         let key = first.tailnet().map(|tailnet| tailnet.noise_private_key.clone());
         self.cluster_rows = Some(Arc::new(ClusterRows {
             entry: Arc::clone(entry),

@@ -78,7 +78,6 @@ mod tests {
     use hydrascale_types::NodeId;
 
     use super::*;
-    use crate::ApplyContext;
     use crate::testing::{Key, Tailnet, done_id, op, refusal, registration};
 
     const PHONE: &str = r#"{"Hostname":"localhost","OS":"android","DeviceModel":"Fairphone 5"}"#;

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use hydrascale_proto::state::v1;
 use hydrascale_types::{DiscoKey, NodeId, NodeKey, RegionId, ReplicaId};
 
-use super::hostinfo;
 use crate::tables::convert::{endpoints_from_proto, endpoints_to_proto};
 use crate::{Endpoint, Node, State};
 

@@ -11,12 +11,11 @@ mod tests;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::{PendingNode, PendingNodesRow};
 use hydrascale_types::{NodeId, Timestamp, UserId};
 
 use crate::apply::txn::Txn;
-use crate::{ApplyContext, Change, Entity, NodeChange, State};
+use crate::{Change, Entity, NodeChange, State};
 
 /// Number of consecutive node IDs that share a row, so that listing many nodes writes few rows.
 const BLOCK_NODES: u64 = 256;

@@ -104,11 +104,9 @@ impl Txn<'_> {
                 kept == 0 || (kept < VERSIONS_KEPT && total <= bytes_max.min(VERSIONS_BYTES_MAX));
             if is_kept {
                 kept += 1;
+                bytes = total;
             } else {
                 old.push(policy.version);
-            }
-            if is_kept || !has_undo {
-                bytes = total;
             }
         }
         for version in old {

@@ -1,6 +1,6 @@
 //! Tests of the quota `stored_bytes`.
 
-use hydrascale_proto::state::v1::{self, Command, Quota, QuotaValue};
+use hydrascale_proto::state::v1::{self, Command, Quota};
 use hydrascale_state::State;
 use hydrascale_state::testing::{large_router, login, op};
 

@@ -1,7 +1,6 @@
 use hydrascale_machine::CONVERTIBLE_LEVEL_MIN;
 use hydrascale_proto::state::v1::{self, Command};
 
-use super::*;
 use crate::ApplyContext;
 use crate::testing::{Tailnet, large_router, proof_of, refusal, registration_with};
 

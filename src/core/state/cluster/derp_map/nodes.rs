@@ -99,7 +99,7 @@ fn node(region: RegionId, relay: &Relay) -> DerpNode {
 
 #[cfg(test)]
 mod tests {
-    use hydrascale_proto::state::v1::{DrainReplica, ReplicaStopping, ReplicaUp, SetRelaySilent};
+    use hydrascale_proto::state::v1::{DrainReplica, ReplicaStopping, SetRelaySilent};
     use hydrascale_types::tailcfg::DerpMap;
 
     use super::*;

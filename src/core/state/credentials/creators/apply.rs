@@ -9,7 +9,7 @@ use hydrascale_types::{NodeId, Timestamp, UserId};
 
 use super::parents;
 use crate::apply::result::{OpResult, done, invalid};
-use crate::apply::txn::{ApplyContext, Txn};
+use crate::apply::txn::Txn;
 use crate::{Approval, Entity, Node, RegisterMethod, State, User, reason};
 
 /// Maximum number of contributors of an entity. Each keeps the rows of its own creators.

@@ -1,7 +1,6 @@
-use hydrascale_proto::state::v1::{Command, RegisterNode, ReplicaDown};
+use hydrascale_proto::state::v1::{RegisterNode, ReplicaDown};
 
 use super::*;
-use crate::ApplyContext;
 use crate::testing::{Tailnet, op, registration};
 
 const NODE: NodeId = NodeId(1);

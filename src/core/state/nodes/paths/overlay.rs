@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hydrascale_types::{NodeId, Timestamp};
 
-use crate::apply::txn::{ApplyContext, Txn};
+use crate::apply::txn::Txn;
 use crate::{Change, NodeChange, PathReport, Paths, State};
 
 impl State {

@@ -282,12 +282,3 @@ impl Txn<'_> {
         self.change.node(id, NodeChange { routes: true, ..NodeChange::default() });
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use hydrascale_proto::state::v1::Command;
-
-    use super::*;
-    use crate::ApplyContext;
-    use crate::testing::{Tailnet, op};
-}

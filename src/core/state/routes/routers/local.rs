@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hydrascale_proto::state::v1::RouterRow;
 use hydrascale_types::{NodeId, ReplicaId, Timestamp};
 
-use crate::apply::txn::{ApplyContext, Txn};
+use crate::apply::txn::Txn;
 use crate::{Change, MapStream, MapStreamNo, NodeChange, Processes, State};
 
 /// Results of the probes of one replica.

@@ -226,8 +226,8 @@ mod tests {
     use hydrascale_types::Timestamp;
 
     use super::*;
+    use crate::State;
     use crate::users::sign_ins::SIGN_INS_MAX;
-    use crate::{ApplyContext, State};
 
     #[test]
     fn an_account_with_many_sign_ins_replaces_only_its_own() {

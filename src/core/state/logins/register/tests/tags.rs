@@ -1,9 +1,6 @@
 //! Tags of pre-auth keys, and tags requested by clients.
 
-use hydrascale_proto::state::v1::Command;
-
 use super::*;
-use crate::ApplyContext;
 use crate::testing::{Key, op};
 
 /// Returns a node with these tags, and an unused single-use key for `tag:web`.
