@@ -20,7 +20,7 @@ pub(crate) fn group() -> Group {
             LIMIT, NEEDS;
             "a client joins over TLS terminated by the replicas" => tls_at_replicas,
         })
-        .ci(scenarios! {
+        .release(scenarios! {
             LIMIT, NEEDS;
             "a client joins over plain HTTP with the shipped configuration" => plain,
             "a client joins over TLS terminated by the balancer" => tls_at_balancer,

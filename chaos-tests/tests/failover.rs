@@ -48,7 +48,7 @@ pub(crate) fn group() -> Group {
             LIMIT, NEEDS;
             "killing replicas one after another under traffic interrupts no client" => kills,
         })
-        .ci(scenarios! {
+        .release(scenarios! {
             LIMIT, NEEDS;
             #[alone = "asserts a new netmap within 5 s, and a gap under 3 s"]
             "clients of a killed replica move within seconds, and direct paths do not stall" => quick_moves,

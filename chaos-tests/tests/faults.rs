@@ -45,8 +45,6 @@ fn short_scenarios() -> Vec<Scenario> {
         LIMIT, &[Program::Server];
         "data directory: a replica that differs from a majority halts and keeps its data" => data_dir::differs_from_majority,
         "logs: a dead replica costs one line at its loss and one at its return" => logs::dead_short,
-        #[alone = "a start that lacks CPU time leaves its relay silent for over a second"]
-        "logs: a normal stop and start have no warning and no error" => logs::restart,
         "disk: a replica warns before its disk is full, and then exits with 74" => disk::full,
     });
     all
@@ -71,6 +69,8 @@ fn variants() -> Vec<Scenario> {
         "latency: three regions have no election and no failed write in 30 s" => latency::regions_short,
         #[alone = "counts elections while it limits the CPU time itself"]
         "latency: a lack of CPU time causes no chain of elections" => latency::short_of_cpu,
+        #[alone = "a start that lacks CPU time leaves its relay silent for over a second"]
+        "logs: a normal stop and start have no warning and no error" => logs::restart,
         "disk: a wiped replica is told to use `cluster replace`" => disk::wiped,
     });
     all

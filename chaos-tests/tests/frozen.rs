@@ -38,23 +38,15 @@ macro_rules! table {
 }
 
 pub(crate) fn group() -> Group {
-    Group::new("frozen")
-        .ci(short_scenarios())
-        .release(release_scenarios())
-        .weekly(other_balancers())
+    Group::new("frozen").ci(short_scenarios()).release(release_scenarios()).weekly(measurements())
 }
 
 fn short_scenarios() -> Vec<Scenario> {
-    let mut all = scenarios! {
+    scenarios! {
         LIMIT, NEEDS;
         "a stopping replica closes its sessions itself" => connections::stopping,
         "a restarted replica without a quorum gives no access back" => minority::restarted,
-    };
-    all.extend(table! {
-        silent::measure;
-        "clients leave a frozen replica: HAProxy" => Haproxy, Haproxy, Frozen;
-    });
-    all
+    }
 }
 
 /// Returns variants and slow scenarios.
@@ -75,22 +67,14 @@ fn release_scenarios() -> Vec<Scenario> {
     });
     all.extend(table! {
         silent::measure;
+        "clients leave a frozen replica: HAProxy" => Haproxy, Haproxy, Frozen;
         "clients leave a dead host: HAProxy" => Haproxy, Haproxy, DeadHost;
-    });
-    all.extend(table! {
-        relays::measure;
-        "another relay stands in for a frozen follower" => Haproxy, Failure::Frozen, Follower;
-        "another relay stands in for a frozen leader" => Haproxy, Failure::Frozen, Leader;
-        "another relay stands in for a killed follower" => Haproxy, Failure::Killed, Follower;
-        "another relay stands in for a killed leader" => Haproxy, Failure::Killed, Leader;
-        "another relay stands in for the dead host of a follower" => Haproxy, Failure::DeadHost, Follower;
-        "another relay stands in for the dead host of the leader" => Haproxy, Failure::DeadHost, Leader;
     });
     all
 }
 
-/// Returns the scenarios without HAProxy. `make frozen` runs all that start with "clients leave".
-fn other_balancers() -> Vec<Scenario> {
+/// Returns variants that run alone. `make frozen` runs all that start with "clients leave".
+fn measurements() -> Vec<Scenario> {
     let mut all = Vec::from(table! {
         silent::measure;
         "clients leave a frozen replica: nginx" => Nginx, Proxy(Nginx), Frozen;
@@ -101,6 +85,15 @@ fn other_balancers() -> Vec<Scenario> {
         "clients leave a dead host: Traefik" => Traefik, Proxy(Traefik), DeadHost;
         "clients leave a frozen replica: no balancer" => Server, Direct, Frozen;
         "clients leave a dead host: no balancer" => Server, Direct, DeadHost;
+    });
+    all.extend(table! {
+        relays::measure;
+        "another relay stands in for a frozen follower" => Haproxy, Failure::Frozen, Follower;
+        "another relay stands in for a frozen leader" => Haproxy, Failure::Frozen, Leader;
+        "another relay stands in for a killed follower" => Haproxy, Failure::Killed, Follower;
+        "another relay stands in for a killed leader" => Haproxy, Failure::Killed, Leader;
+        "another relay stands in for the dead host of a follower" => Haproxy, Failure::DeadHost, Follower;
+        "another relay stands in for the dead host of the leader" => Haproxy, Failure::DeadHost, Leader;
     });
     all.extend(table! {
         silent::idle;

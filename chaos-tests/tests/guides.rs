@@ -44,11 +44,11 @@ pub(crate) fn group() -> Group {
     let ci = scenarios! {
         LIMIT, &[Server, Tailscale, Haproxy, Pebble, Python, Curl, Ssh];
         "first-cluster.md leads to a login in ten commands, and survives a dead host" => first_cluster::follow,
-        "offboard-a-user.md revokes what a person and a stolen key leave behind" => offboarding::follow,
     };
     let release = scenarios! {
         LIMIT, &[Server, Tailscale, Haproxy, Pebble, Postgres, Python, Curl, Ssh];
         "migrate-from-headscale.md leads from headscale to three replicas and back" => from_headscale,
+        "offboard-a-user.md revokes what a person and a stolen key leave behind" => offboarding::follow,
         "record-ssh-sessions.md leads to a recorded and to a refused session" => recording,
         "run-in-several-regions.md leads to a balancer at each site that prefers its replica" => regions,
         "undo-a-change.md previews changes, and restores a node and the policy" => undo,

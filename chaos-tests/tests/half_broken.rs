@@ -50,5 +50,5 @@ pub(crate) fn group() -> Group {
         "shared: hung disks change neither leader nor clients" => Leader, AllDisks(HUNG), Unchanged, 15;
         "shared: repeated pauses change neither leader nor clients" => Leader, Pauses, Unchanged, 30;
     };
-    Group::new("half_broken").ci(short).release(long)
+    Group::new("half_broken").release(short).weekly(long)
 }

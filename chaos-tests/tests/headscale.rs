@@ -20,7 +20,7 @@ use hydrascale_kit::Group;
 pub(crate) fn group() -> Group {
     Group::new("headscale")
         .ci(oauth::scenarios())
-        .ci(federation::scenarios())
+        .release(federation::scenarios())
         .ci(webhooks::scenarios())
         .ci(import::scenarios())
         .release(walkthrough::release_scenarios())

@@ -41,7 +41,7 @@ pub(crate) fn group() -> Group {
     Group::new("policy").test(scenarios! {
             LIMIT, NEEDS;
             "a policy set on one replica opens and closes a port between nodes on the others" => port,
-        }).ci(scenarios! {
+        }).release(scenarios! {
         LIMIT, NEEDS;
         "a policy set on one replica hides and unhides nodes on the others" => visibility,
         "a range of sources admits the nodes in it over IPv4 and IPv6" => range_of_sources,

@@ -14,7 +14,7 @@ use hydrascale_kit::Group;
 pub(crate) fn group() -> Group {
     Group::new("regions")
         .release(leader::release())
-        .release(raft::release())
+        .weekly(raft::weekly())
         .ci(writes::ci())
         .release(writes::release())
         .release(balancers::release())

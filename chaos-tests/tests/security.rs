@@ -31,27 +31,28 @@ const WRITERS: usize = 4;
 const WRITE_PAUSE: Duration = Duration::from_millis(60);
 
 pub(crate) fn group() -> Group {
-    Group::new("security").ci([
-        Scenario::new(
+    Group::new("security")
+        .release([Scenario::new(
             "registered clients are served during a flood of half-open handshakes",
             LIMIT,
             &[Program::Server],
             |context| flood(context).boxed_local(),
         )
-        .alone("loads the CPU, and asserts the latency of clients"),
-        Scenario::new(
-            "log and audit log show the client behind the balancer",
-            LIMIT,
-            &[Program::Server, Program::Haproxy],
-            |context| real_source(context).boxed_local(),
-        ),
-        Scenario::new(
-            "every change has one audit record despite leader kills",
-            LIMIT,
-            &[Program::Server, Program::Rsyslog],
-            |context| audit_under_kills(context).boxed_local(),
-        ),
-    ])
+        .alone("loads the CPU, and asserts the latency of clients")])
+        .ci([
+            Scenario::new(
+                "log and audit log show the client behind the balancer",
+                LIMIT,
+                &[Program::Server, Program::Haproxy],
+                |context| real_source(context).boxed_local(),
+            ),
+            Scenario::new(
+                "every change has one audit record despite leader kills",
+                LIMIT,
+                &[Program::Server, Program::Rsyslog],
+                |context| audit_under_kills(context).boxed_local(),
+            ),
+        ])
 }
 
 async fn flood(context: Context) -> Result<()> {

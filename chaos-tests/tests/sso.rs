@@ -36,7 +36,7 @@ pub(crate) fn group() -> Group {
             LIMIT, &[Program::Server, Program::Haproxy, Program::Tailscale, Program::Chromium, Program::NodePackages];
             "a login outlasts the replica that started it, and works once" => logins::killed_replica,
         })
-        .ci(scenarios! {
+        .release(scenarios! {
             LIMIT, &[Program::Server, Program::Haproxy, Program::Tailscale, Program::Chromium, Program::NodePackages];
             "keys stop with their creator, and a stolen key is revoked with its nodes" => offboarding::suspension_and_theft,
         })

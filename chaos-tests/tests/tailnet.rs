@@ -44,6 +44,9 @@ pub(crate) fn group() -> Group {
             "a changed file of DNS records on one replica reaches the nodes at the others" => extra_records,
             "a login started on one replica is approved on another and completed on a third" => login,
             "a client older than the oldest supported version is refused with a clear error" => too_old,
+        })
+        .release(scenarios! {
+            LIMIT, &[Program::Server];
             #[alone = "asserts a median under 1 s"]
             "a node that joins through one replica is visible at the others within a second" => seen_soon,
         })

@@ -35,7 +35,6 @@ pub(crate) fn group() -> Group {
         .ci(scenarios! {
             LIMIT, NEEDS;
             "two tailnets with equal addresses and routes stay apart over a kill and a restore" => isolation::equal_addresses,
-            "a removed device is offered to no other tailnet until someone logs it in" => removed::current_client,
             "connections become anonymous when their key is deleted or their tailnet suspended" => connections::lose_their_standing,
         })
         .release(scenarios! {
@@ -45,6 +44,7 @@ pub(crate) fn group() -> Group {
         .release(scenarios! {
             LIMIT, NEEDS;
             "the settings of an additional tailnet take effect, within the operator's limits" => settings::take_effect,
+            "a removed device is offered to no other tailnet until someone logs it in" => removed::current_client,
             "a system policy requires a tailnet" => logins::required_tailnet,
             "a second database of headscale becomes an additional tailnet, and its clients move" => import::second_database,
             "a restore keeps the revocations of a newer backup" => restore::newer_backup,

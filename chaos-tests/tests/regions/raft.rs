@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 const LIMIT: Duration = Duration::from_secs(300);
 const WAIT_LIMIT: Duration = Duration::from_secs(60);
 
-pub(super) fn release() -> Vec<Scenario> {
+pub(super) fn weekly() -> Vec<Scenario> {
     let all = scenarios![LIMIT, &[Program::Server];
         "replication: one election replaces a killed leader, whatever the log holds" => killed_leader,
         "replication: one election replaces the leader of a lost site" => lost_site,
