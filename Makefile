@@ -28,8 +28,6 @@ CARGO_TARGET_DIR ?= $(HYDRASCALE_TEST_CACHE)/target
 ROCKSDB_KEY := $(shell cat .cargo/config.toml <(grep -A2 'name = "librocksdb-sys"' Cargo.lock) | sha256sum 2>/dev/null | cut -c1-16)
 ROCKSDB_LIB_DIR ?= $(HYDRASCALE_TEST_CACHE)/rocksdb/$(ROCKSDB_KEY)
 export HYDRASCALE_TEST_CACHE CARGO_TARGET_DIR ROCKSDB_LIB_DIR
-# rustc allocates with jemalloc, and is faster with huge pages.
-export MALLOC_CONF ?= thp:always,metadata_thp:always
 
 STAGE := deploy/build/stage
 CARGO_DENY = $$(.ci/tools --path cargo-deny)
