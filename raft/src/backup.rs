@@ -19,6 +19,7 @@ use std::io;
 
 pub use self::ancestor::Ancestor;
 pub use self::contact::ContactResult;
+pub(crate) use self::recover::RECOVERY_DIR;
 pub use self::recover::stopped::{StateVersion, StoppedState, read_stopped, read_unapplied};
 pub use self::recover::{
     Loss, LostMember, RecoverError, Recovered, examine, is_recovery_interrupted, recover,

@@ -105,9 +105,10 @@ pub enum StartError {
     /// The directory has a feature level that this version can only convert.
     #[error(
         "the data directory {} has feature level {level}, which is too old for this version. The \
-         directory is unchanged. Stop all replicas and run `hydrascale cluster convert`; or, to \
-         avoid downtime, run version 0.2.0 on all replicas and `hydrascale cluster upgrade \
-         finalize` first",
+         directory is unchanged. If the cluster runs version 0.2.0, run `hydrascale cluster \
+         upgrade finalize` there. If another replica is already converted, move this directory \
+         aside and join it. Otherwise stop all replicas, and run `hydrascale cluster convert` on \
+         the one with the newest log",
         path.display()
     )]
     Unconverted {

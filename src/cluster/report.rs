@@ -442,10 +442,14 @@ mod tests {
     async fn a_setting_without_effect_that_costs_access_is_in_the_status_of_its_replica() {
         let (cluster, _control) = Tailnet::builder().start().await;
         cluster.own_config().replace(pb::ConfigSummary {
-            warnings: vec!["oidc.issuer: no effect".to_owned()],
+            findings: vec![pb::ConfigFinding {
+                code: FindingCode::ConfigUnusable.name().to_owned(),
+                problem: "oidc.issuer: no effect".to_owned(),
+                remedy: "fix it".to_owned(),
+            }],
             ..Default::default()
         });
-        let expected = "replica local: oidc.issuer: no effect".to_owned();
+        let expected = "replica local: oidc.issuer: no effect; fix it".to_owned();
         assert!(cluster.report().warnings.contains(&expected));
     }
 

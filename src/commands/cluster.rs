@@ -30,6 +30,9 @@ pub(super) enum ClusterCommand {
     #[command(display_order = 15)]
     Recover(RecoverArgs),
     /// Convert the data directory of this stopped replica from version 0.1.0
+    ///
+    /// Stop all replicas first, and convert only the one with the newest log. It becomes the only
+    /// member of a new cluster, which the other hosts join with empty data directories.
     Convert(NewClusterArgs),
 }
 

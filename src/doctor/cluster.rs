@@ -125,14 +125,4 @@ mod tests {
             assert_eq!(report.found().unwrap().exit_code(), exit_code);
         }
     }
-
-    #[test]
-    fn a_server_without_findings_keeps_its_warnings_and_its_exit_code() {
-        let report = run(json!({
-            "members": [{"id": 1, "name": "a", "fault": "its disk hangs", "syncMs": 9}],
-            "warnings": ["replica 1 (a) is not ready, because its disk hangs"],
-        }));
-        assert!(report.to_string().contains("because its disk hangs"), "{report}");
-        assert_eq!(report.found().unwrap().exit_code(), 1);
-    }
 }

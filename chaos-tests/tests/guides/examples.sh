@@ -136,6 +136,7 @@ disaster() {
   for name in r2 r1; do on $name systemctl stop hydrascale; done
   chown -R root /var/lib/hydrascale
   example cluster recover --unsafe
+  example cluster convert
   start 'replica started' example serve --config /etc/hydrascale/config.yaml
   retry hydrascale health
 }

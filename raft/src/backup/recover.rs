@@ -337,7 +337,7 @@ fn open_machine(
 #[derive(Debug, thiserror::Error)]
 pub enum RecoverError {
     /// The directory belongs to no replica.
-    #[error("data directory {} contains no replica data; there is nothing to recover", path.display())]
+    #[error("data directory {} contains no replica data; there is nothing to recover or convert", path.display())]
     NoReplica {
         /// Path of the directory.
         path: PathBuf,
@@ -441,6 +441,6 @@ impl RecoverError {
 }
 
 /// Subdirectory of the data directory in which the new store is created.
-const RECOVERY_DIR: &str = "recovering";
+pub(crate) const RECOVERY_DIR: &str = "recovering";
 /// Size of a batch of copied rows in bytes.
 const COPY_BYTES: usize = 1 << 20;

@@ -105,10 +105,9 @@ async fn only_a_running_replica_is_told_to_stop_before_a_recovery() {
     assert!(running.contains("stop it first"), "{running}");
 
     cluster.replicas[1].kill().await;
-    config.levels.max += 1;
-    config.levels.min = config.levels.max;
-    let too_new = examine(&config, None).await.unwrap_err().to_string();
-    assert!(!too_new.contains("stop it first"), "{too_new}");
+    config.levels.max -= 1;
+    let too_old = examine(&config, None).await.unwrap_err().to_string();
+    assert!(!too_old.contains("stop it first"), "{too_old}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -132,7 +132,17 @@ impl TestReplica {
 
     /// Starts the replica on a new port with an empty state machine.
     pub(super) async fn start(&mut self) -> &Replica {
-        self.try_start().await.unwrap()
+        // A blocking thread of the previous start can still be closing the database.
+        let opening = async {
+            loop {
+                match self.try_start().await {
+                    Err(StartError::InUse { .. }) => tokio::task::yield_now().await,
+                    started => return started.map(drop),
+                }
+            }
+        };
+        timeout(TIMEOUT, Box::pin(opening)).await.unwrap().unwrap();
+        self.replica()
     }
 
     /// Starts the replica like [`Self::start`]; returns the error if it fails.

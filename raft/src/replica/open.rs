@@ -7,6 +7,7 @@ use std::sync::Arc;
 use hydrascale_machine::CONVERTIBLE_LEVEL_MIN;
 use hydrascale_runtime::chain;
 
+use crate::backup::RECOVERY_DIR;
 use crate::counters::Counters;
 use crate::error::StartError;
 use crate::fatal::{IoErrorHandler, IoErrorHook};
@@ -31,6 +32,9 @@ pub(super) fn cluster_of(data_dir: &Path) -> Result<Option<String>, StartError> 
         let path = dir.path().to_owned();
         return Err(StartError::HalfRestored(InitError::HalfRestored { path }));
     }
+    if identity.is_none() && data_dir.join(RECOVERY_DIR).exists() {
+        return Err(no_identity(&dir));
+    }
     Ok(identity.map(|identity| identity.cluster_id))
 }
 
@@ -53,11 +57,16 @@ pub(super) fn read_identity(dir: &DataDir) -> Result<Identity, StartError> {
 /// A directory with a store must not get the advice to create a cluster.
 fn no_identity(dir: &DataDir) -> StartError {
     let path = dir.path().to_owned();
+    if path.join(RECOVERY_DIR).exists() {
+        let reason = "`cluster recover` or `cluster convert` was interrupted. Keep the directory, \
+                      and run that command again";
+        return StartError::ForeignDir { path, reason: reason.to_owned() };
+    }
     if !path.join(DATABASE_DIR).join("CURRENT").exists() {
         return StartError::NoIdentity { path };
     }
     let reason = "it has a store, but identity.json is missing. Keep the directory. If `cluster recover` \
-                  or `cluster convert` was interrupted, run it again; otherwise put that file back from a copy, replace \
+                  was interrupted, run it again; otherwise put that file back from a copy, replace \
                   this replica (`cluster replace` on another one), or restore a backup";
     StartError::ForeignDir { path, reason: reason.to_owned() }
 }

@@ -163,17 +163,21 @@ async fn the_leader_prunes_after_a_day_of_its_own_time_and_writes_once_an_hour()
     let (cluster, control) = tailnet.with(pb::UpdateSettings { settings }).start().await;
     cluster.ok(op::open_stream(1, 1, 1)).await;
     start(&cluster, "").await;
+    let observed = || cluster.state().tailnet().cloned();
+    // Returns the number of observations that were stored.
     let run = async |hours| {
+        let mut stored = 0;
         for _ in 0..6 * hours {
+            let before = observed();
             control.advance(10 * MINUTE);
             // A jump, because the shorter timers would otherwise fire thousands of times.
             tokio::time::advance(10 * MINUTE - MOMENT).await;
             sleep(MOMENT).await;
+            stored += u64::from(observed() != before);
         }
+        stored
     };
-    let index = cluster.applied_index();
-    run(12).await;
-    assert_eq!(cluster.applied_index(), index + 12);
+    assert_eq!(run(12).await, 12);
     control.advance(Duration::from_hours(1000));
     run(12).await;
     assert_eq!(cluster.state().node_count(), 2);

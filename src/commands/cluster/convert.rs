@@ -16,6 +16,10 @@ use tokio::task::spawn_blocking;
 use super::super::data_owner::check_data_owner;
 use super::recover::{NewClusterArgs, finish, kept_version, named, report};
 
+const ADVICE: &str = "Never start the other replicas on their old data again: version 0.1.0 would \
+                      go on serving it. Changes that only their logs have are missing here, \
+                      including revocations";
+
 pub(super) async fn convert(
     args: NewClusterArgs,
     context: &mut Context<'_, '_>,
@@ -26,21 +30,19 @@ pub(super) async fn convert(
     raft.is_drill = args.drill.drill;
     if hydrascale_raft::is_recovery_interrupted(&raft)? {
         context.out.note("completing an interrupted conversion of this data directory");
-        return finish(raft, None, args.new_keys, None, context).await;
+        return finish(raft, None, args.new_keys, None, ADVICE, context).await;
     }
     if let Some(level) = stored_level(&raft).await?.filter(|level| *level >= FEATURE_LEVELS.min) {
         let dir = raft.data_dir.display().to_string();
-        let sentence = format!(
-            "The data in {dir} has feature level {level} and needs no conversion. Start the \
-             replica with `serve`"
-        );
+        let sentence =
+            format!("The data in {dir} has feature level {level} and needs no conversion");
         return context.out.result(&sentence, &Value::object(&[("dataDir", &dir)]));
     }
     let Some(kept) = choose_log(&raft, context).await? else { return Ok(()) };
     let search = Box::pin(args.revocations.for_recovery(&kept, &config, &raft, context));
     let later = Some(search.await?).filter(|found| found.carry_over.is_some());
     args.drill.check(&config, Vec::new()).await?;
-    finish(raft, None, args.new_keys, later, context).await
+    finish(raft, None, args.new_keys, later, ADVICE, context).await
 }
 
 async fn stored_level(raft: &ReplicaConfig) -> anyhow::Result<Option<u32>> {
@@ -69,11 +71,13 @@ async fn choose_log(
     };
     context.out.note(&report(&loss, None, None));
     check_all_stopped(&loss)?;
-    context.out.note(
-        "Convert only the replica with the newest log: the highest term, and then the highest \
-         index. To compare them, run this command on each replica and answer no.",
-    );
-    let question = "Is no other log newer than this one?";
+    context.out.note(&format!(
+        "This log ends at term {}, index {}. Convert only one replica: the one with the highest \
+         term, and among those the highest index. Of equal logs, any will do. To compare them, run \
+         this command on each replica and answer no.",
+        loss.last_term, loss.last_index
+    ));
+    let question = "Convert this replica?";
     let is_newest = context.confirm(question, "Data directory not converted")?;
     Ok(is_newest.then(|| kept_version(loss, None)))
 }

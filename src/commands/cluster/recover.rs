@@ -106,7 +106,9 @@ pub(super) async fn recover(
             return Ok(());
         }
     }
-    finish(raft, args.before_index, args.new.new_keys, later, context).await
+    let advice = "Replicas of the old cluster stop serving once they reach this one, but keep them \
+                  stopped if you can";
+    finish(raft, args.before_index, args.new.new_keys, later, advice, context).await
 }
 
 async fn list_abandoned(
@@ -126,11 +128,13 @@ pub(super) fn kept_version(loss: Loss, before: Option<u64>) -> StateVersion {
     StateVersion { cluster_id: loss.cluster_id, index, now_ms: loss.last_change_ms }
 }
 
+/// Creates the new cluster. `advice` tells the operator what to do about the old one.
 pub(super) async fn finish(
     mut raft: ReplicaConfig,
     before: Option<u64>,
     keys: NewKeysArgs,
     later: Option<Revocations>,
+    advice: &str,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     let dir = raft.data_dir.display().to_string();
@@ -164,8 +168,7 @@ pub(super) async fn finish(
         "Created cluster {cluster_id} in {dir}, with all entries of the \
          log{limit}. The old store is in {kept}: delete it once you have checked that no data is \
          missing. Start the replica with `serve`, then join the other replicas with new data \
-         directories. Replicas of the old cluster stop serving once they reach this one, but \
-         keep them stopped if you can"
+         directories. {advice}"
     );
     let members = [
         ("clusterId", cluster_id.as_str()),

@@ -7,7 +7,6 @@ use std::process::Command;
 use std::sync::Arc;
 
 use hydrascale_cluster::Machine;
-use hydrascale_cluster::backup::abandoned_changes;
 use hydrascale_raft::{Replica, ReplicaConfig, StartError};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -121,18 +120,26 @@ async fn an_older_data_directory_stays_untouched_until_it_is_converted() {
     // An interrupted attempt has left a part of the new store.
     fs::create_dir_all(dir.path().join("new/recovering/db")).unwrap();
     fs::write(dir.path().join("new/recovering/db/CURRENT"), "MANIFEST-000009\n").unwrap();
-    assert!(convert(&dir).contains("Created cluster"));
+    assert!(convert(&dir).contains("Never start the other replicas"));
     assert!(convert(&dir).contains("needs no conversion"));
     check_release(&*start(dir.path()).await);
+}
+
+#[tokio::test]
+async fn a_directory_between_its_old_and_its_new_store_is_not_taken_for_an_empty_one() {
+    let dir = TempDir::new().unwrap();
+    fs::create_dir_all(dir.path().join("new/recovering")).unwrap();
+    let error = try_start(dir.path(), &Arc::default()).await.unwrap_err().to_string();
+    assert!(error.contains("`cluster convert` was interrupted"), "{error}");
 }
 
 #[tokio::test]
 async fn the_conversion_of_a_killed_follower_keeps_the_writes_that_it_had_not_applied() {
     let dir = unpack("releases/0.1.0/killed.tar.gz");
     let acknowledged = fs::read_to_string(testdata("releases/0.1.0/acknowledged.txt")).unwrap();
-    let config = ReplicaConfig::new(dir.path().join("new"), "new", String::new());
-    let unapplied = abandoned_changes(&config, 0).unwrap().join("\n");
-    assert!(acknowledged.lines().any(|name| unapplied.contains(name)), "{unapplied}");
+    let applied = Machine::new();
+    Replica::peek(&dir.path().join("new"), &applied).unwrap();
+    assert!(acknowledged.lines().any(|name| applied.state().user_by_name(name).is_none()));
 
     let output = convert(&dir);
     assert!(!output.contains("refused,"), "{output}");

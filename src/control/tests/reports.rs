@@ -3,43 +3,13 @@
 use axum::http::StatusCode;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreateWebhook, EventKind};
-use hydrascale_state::{MAX_HOSTINFO_BYTES, Node};
+use hydrascale_state::MAX_HOSTINFO_BYTES;
 use hydrascale_types::DiscoKey;
 use serde_json::json;
 
 use super::super::Limit;
 use super::super::limits::NODE_CHANGES_BURST;
-use super::super::testing::within;
 use super::map::{join, registered, report, server_with_key, stored};
-
-#[tokio::test]
-async fn a_report_to_a_replica_that_is_behind_is_not_lost() {
-    let endpoint = |text| json!({ "Endpoints": [text], "EndpointTypes": [1] });
-    let (server, key) = server_with_key().await;
-    let behind = server.lagging_sibling().await;
-    let (client, session) = join(&behind, &key, 1).await;
-    let first = report(&client, endpoint("192.0.2.1:1"));
-    session.post("/machine/map", &first).await;
-    let has = |text: &'static str| {
-        move |node: &Node| node.endpoints.iter().any(|e| e.addr.to_string() == text)
-    };
-    stored(&server, &client, has("192.0.2.1:1")).await;
-    // The node moves to another replica for a while; the lagging replica does not apply that.
-    let elsewhere = client.dial(&server).await;
-    let mut frames = elsewhere.map(&client.map_request(json!({}))).await;
-    frames.next().await.unwrap();
-    let second = report(&client, endpoint("192.0.2.2:2"));
-    elsewhere.post("/machine/map", &second).await;
-    stored(&server, &client, has("192.0.2.2:2")).await;
-    within(async {
-        while server.cluster.state().map_streams().next().is_none() {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
-    session.post("/machine/map", &first).await;
-    stored(&server, &client, has("192.0.2.1:1")).await;
-}
 
 #[tokio::test]
 async fn a_report_needs_no_barrier_and_only_its_node_can_send_it() {

@@ -283,9 +283,10 @@ fn a_deletion_can_be_undone_for_seven_days() {
     assert_eq!(cluster.authorized_nodes(), 1);
 
     cluster.ok(FIRST, delete);
-    cluster.pass(7 * DAY_MS);
+    cluster.run_for(7 * DAY_MS);
     assert!(cluster.tailnets.is_single());
     assert!(cluster.refusal(ACME, op::tick()).starts_with("tailnet_not_found"));
+    cluster.ok(FIRST, v1::ReleaseTailnetName { name: "acme".to_owned() });
     assert_eq!(cluster.ok(FIRST, create("acme", "acme.example.com")), 3);
 }
 

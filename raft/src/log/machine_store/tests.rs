@@ -173,7 +173,7 @@ async fn the_log_of_a_cluster_that_started_below_the_supported_levels_halts_appl
     let dir = TempDir::new().unwrap();
     let mut opened = open(Arc::new(SimEngine::default()), dir.path());
     let halted = opened.apply(vec![entry]).await.unwrap_err();
-    assert!(halted.to_string().contains("`backup restore`"), "{halted}");
+    assert!(halted.to_string().contains("intermediate version"), "{halted}");
 }
 
 #[tokio::test]

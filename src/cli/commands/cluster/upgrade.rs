@@ -173,8 +173,8 @@ async fn lock(
 fn unfinished_upgrade(upgrade: &UpgradeStatus) -> Option<String> {
     let level = upgrade.feature_level.filter(|level| *level < FEATURE_LEVELS.min)?;
     Some(format!(
-        "the cluster has feature level {level}, and this version needs {}; run version 0.2.0 on all \
-         replicas, then run `hydrascale cluster upgrade finalize`",
+        "the cluster has feature level {level}, and this version needs {}; once all replicas run \
+         version 0.2.0, run `hydrascale cluster upgrade finalize`",
         FEATURE_LEVELS.min
     ))
 }

@@ -82,9 +82,10 @@ impl State {
     }
 }
 
-/// Returns the feature level that a command needs to name a setting by this key.
+/// Returns the feature level that a command needs to name a setting by this key. Every level
+/// refuses an unknown key.
 pub fn level_of_key(key: &str) -> u32 {
-    Setting::from_key(key).map_or(FEATURE_LEVELS.max, |setting| setting.definition().level)
+    Setting::from_key(key).map_or(FEATURE_LEVELS.min, |setting| setting.definition().level)
 }
 
 /// Returns the feature level of a command with these values of a file.

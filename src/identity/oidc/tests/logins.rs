@@ -229,15 +229,17 @@ async fn a_check_needs_a_fresh_login_of_the_owner_of_its_source() {
 
 #[tokio::test]
 async fn a_user_of_entra_id_gets_a_name_or_an_alarm_with_the_remedy() {
-    for (required, oid, name) in
-        [(true, Some("7"), ""), (false, None, ""), (false, Some("7"), "ann@example.org")]
-    {
+    for (required, oid, name, email) in [
+        (true, Some("7"), "ann", ""),
+        (false, None, "ann", ""),
+        (false, Some("7"), "ann@example.org", "ann@example.org"),
+    ] {
         let mut portal = Portal::new(&format!("email_verified_required: {required}")).await;
         portal.provider.lock().user_info.1 = json!({"sub": "1"});
         portal.provider.lock().id_token["oid"] = json!(oid);
         portal.provider.lock().id_token["preferred_username"] = json!("ann@example.org");
         portal.join().await;
-        assert_eq!([&portal.user().name, &portal.user().email], [name; 2]);
+        assert_eq!([&portal.user().name, &portal.user().email], [name, email]);
         assert_eq!(
             portal.alarms().await.contains("reference/identity-providers.md"),
             name.is_empty()

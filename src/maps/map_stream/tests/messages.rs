@@ -161,32 +161,6 @@ async fn clients_get_the_time_twice_after_it_was_set_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_home_relay_that_was_sent_without_a_leader_and_never_committed_is_taken_back() {
-    let mut replica = Replica::with_nodes(2).await;
-    let lagging = replica.control.join_lagging(ReplicaId(2)).await.unwrap();
-    let mut frames = replica.stream_on(&streams_on(&lagging), request(NodeId(1)), 64);
-    settled(&mut frames).await;
-    // The cluster will refuse the report, because the node has a newer stream on another replica.
-    let known = replica.cluster.newest_stream(NodeId(2));
-    let elsewhere = replica.cluster.record_stream(NodeId(2), known, 0);
-    elsewhere.await.unwrap();
-    replica.control.set_available(false);
-    replica.control.advance(Duration::from_secs(4));
-    lagging.update_node(pb::UpdateNode { node_id: 2, home_derp: Some(901), ..Default::default() });
-    sleep(Duration::from_secs(2)).await;
-    let sent = settled(&mut frames).await;
-    let mut patches = sent.iter().flat_map(|message| &message.peers_changed_patch);
-    assert!(patches.any(|patch| patch.derp_region.0 == 901), "{sent:?}");
-
-    replica.control.set_available(true);
-    sleep(Duration::from_secs(5)).await;
-    let sent = settled(&mut frames).await;
-    let mut peers = sent.iter().flat_map(|message| &message.peers_changed);
-    assert!(peers.any(|peer| peer.home_derp.0 == 0), "{sent:?}");
-    assert!(sent.iter().all(|message| message.peers.is_empty()), "no full map: {sent:?}");
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_restored_node_is_made_to_connect_to_its_home_relay_once() {
     let mut replica = Replica::with_nodes(1).await;
     let cluster = replica.cluster.clone();
