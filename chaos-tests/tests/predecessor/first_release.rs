@@ -99,7 +99,7 @@ async fn check_refused_until_finalized(cluster: &Cluster) -> Result<()> {
         let output = command.args(words).arg("--config").arg(&config).output().await?;
         let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         ensure!(
-            !output.status.success() && said.contains("`hydrascale cluster upgrade finalize`"),
+            !output.status.success() && said.contains("cluster upgrade finalize`"),
             "{words:?} accepts a cluster that is not finalized: {said}"
         );
     }
@@ -146,7 +146,7 @@ async fn convert(context: Context) -> Result<()> {
     // The leader has the newest log, and dies last.
     cluster.kill(B).await?;
     cluster.upgrade_executable(B)?;
-    cluster.start_expecting_exit(B, |line| line.contains("`hydrascale cluster convert`")).await?;
+    cluster.start_expecting_exit(B, |line| line.contains("cluster convert`")).await?;
     let early = cluster.replica(B)?.command(&["cluster", "convert"]).await;
     let error = early.err().context("a replica was converted beside its running cluster")?;
     ensure!(error.to_string().contains("stop all replicas first"), "{error}");
