@@ -7,7 +7,6 @@ import { redraw } from './redraw';
 /** Requests that do not change a tailnet. */
 const WITHOUT_DRY_RUN = /^\w+ \/v\d\/(cluster\/|certificate\/|oidc\/(test|provider)|webhooks\/.*\/test)/;
 
-
 export type Section = 'gained' | 'lost' | 'potential' | 'hosts' | 'nodes' | 'netmaps';
 export type Listing = { items: { text: string }[]; total: number };
 

@@ -11,7 +11,7 @@ const HEALTHY = {
   committedIndex: 9,
   members: [1, 2, 3].map((id) => member(id)),
   upgrade: { phase: 'finished' },
-  warnings: [],
+  findings: [],
 };
 const DEGRADED = {
   ...HEALTHY,
@@ -45,9 +45,12 @@ test('without a quorum, no replacement is advised', () => {
 });
 
 test('the headline says what the cluster tolerates', () => {
-  const texts = [HEALTHY, { ...HEALTHY, warnings: ['a disk'] }, DEGRADED, { ...DEGRADED, quorum: false }].map(
-    (status) => headlineOf(status).text,
-  );
+  const texts = [
+    HEALTHY,
+    { ...HEALTHY, findings: [{ severity: 'warning', problem: 'a disk', remedy: '' }] },
+    DEGRADED,
+    { ...DEGRADED, quorum: false },
+  ].map((status) => headlineOf(status).text);
   assert.deepEqual(texts, [
     'Healthy, tolerates 1 failure',
     '1 warning, tolerates 1 failure',

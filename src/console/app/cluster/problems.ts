@@ -48,7 +48,6 @@ export function problemsOf(status: ClusterStatus): Problem[] {
   return problems.sort((a, b) => Number(b.isSevere) - Number(a.isSevere));
 }
 
-
 /** Returns true for a finding that follows from replicas that do not answer, which have their own problems. */
 function isAboutDeadReplica({ members }: ClusterStatus, { code, replicas }: Finding) {
   const isDown = (id: number) => members.some((member) => member.id === id && !member.reachable);
