@@ -18,7 +18,7 @@ const PERIODS_MAX: usize = 64;
 /// Longest gap that counts as running time. The leader commits one measurement before the next.
 const GAP_MAX_MS: u64 = 10_000;
 
-/// Running time of the cluster.  Cloning is cheap.
+/// Running time of the cluster. Cloning is cheap.
 #[derive(Clone, Debug, Default)]
 pub struct RunningTime(Option<Arc<RunningTimeRow>>);
 
