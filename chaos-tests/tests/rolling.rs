@@ -158,9 +158,9 @@ async fn upgrade(cluster: &mut Cluster, index: usize) -> Result<Instant> {
 /// Raises the cluster to the new feature level.
 async fn raise(cluster: &Cluster) -> Result<()> {
     let before = cluster.status(0).await?;
-    ensure!(before["featureLevel"] == 4, "the cluster was already raised: {before}");
+    ensure!(before["featureLevel"] == 5, "the cluster was already raised: {before}");
     let level = cluster.finalize_upgrade(0).await?;
-    ensure!(level == 5, "the feature level is {level}, expected 5");
+    ensure!(level == 6, "the feature level is {level}, expected 6");
     Ok(())
 }
 
