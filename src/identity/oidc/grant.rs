@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::context::Sso;
 use super::failure::Failure;
-use super::limits::TOKEN_END_NOTICE;
+use super::limits::{TOKEN_END_NOTICE, UNSTATED_LIFETIME_MIN};
 
 /// Refresh token, with the sources that the claims of its login came from. A refresh without one of
 /// them says nothing about the account's groups or address.
@@ -74,9 +74,23 @@ impl Grant {
 
     /// Returns true if half of the token's life is over.
     pub(super) fn is_old(&self, config: &ProviderConfig, now: Timestamp) -> bool {
-        let issued_at = self.issued_at_ms().map(Timestamp::from_unix_ms);
-        let age = issued_at.map_or(Duration::MAX, |at| now.saturating_since(at));
+        let age = self.age(now).unwrap_or(Duration::MAX);
         self.end(config).is_some_and(|end| end.saturating_since(now) <= age)
+    }
+
+    /// Returns the time since the sign-in.
+    pub(super) fn age(&self, now: Timestamp) -> Option<Duration> {
+        Some(now.saturating_since(Timestamp::from_unix_ms(self.issued_at_ms()?)))
+    }
+
+    /// Returns the age of the token if that can be its maximum, because none is known.
+    pub(super) fn possible_lifetime(
+        &self,
+        config: &ProviderConfig,
+        now: Timestamp,
+    ) -> Option<Duration> {
+        let is_unknown = config.refresh_token_lifetime.is_none() && self.fixed_end.is_none();
+        self.age(now).filter(|age| is_unknown && *age >= UNSTATED_LIFETIME_MIN)
     }
 
     /// Makes this the next version, with a new token or with the same one.

@@ -54,7 +54,18 @@ fn misspelled<'a>(
     wanted: &str,
     mut sent: impl Iterator<Item = &'a str>,
 ) -> Option<String> {
-    let similar = sent.find(|group| is_path_of(group, wanted) || is_path_of(wanted, group))?;
+    // An entry is not split at a comma: the parts of a real name could be other groups.
+    let is_part =
+        |group: &str| wanted.contains(',') && wanted.split(',').any(|part| part.trim() == group);
+    let similar = sent
+        .find(|group| is_path_of(group, wanted) || is_path_of(wanted, group) || is_part(group))?;
+    if is_part(similar) {
+        return Some(format!(
+            "{}.{key} has {wanted:?} as one group, comma included, but the provider sends \
+             {similar:?}; give each group its own entry, or its own --allowed-group",
+            config.block()
+        ));
+    }
     Some(format!(
         "{}.{key} has the group {wanted:?}, but the provider sends {similar:?}; if that is the \
          same group, write it as it is sent",

@@ -65,3 +65,5 @@ pub(super) const LIMITED_ATTEMPTS_MAX: usize = 8;
 pub(super) const TOKEN_END_NOTICE: Duration = Duration::from_hours(7 * 24);
 /// Time for which a user keeps groups that the provider no longer lists: more than a weekend.
 pub(super) const OMITTED_GROUPS_LIFE: Duration = Duration::from_hours(3 * 24);
+/// Lowest age at which a refused token may have reached a maximum that its provider does not state.
+pub(super) const UNSTATED_LIFETIME_MIN: Duration = Duration::from_hours(24);

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::context::Sso;
 use super::failure::{Failure, Reason};
+use super::grant::Grant;
 use super::group_names::problem_of_users;
 use super::id_token::check_without_auth_time;
 use super::provider::{Provider, client_secret};
@@ -200,19 +201,30 @@ impl Sso {
             let is_open = !user.is_suspended() || user.is_signed_out();
             user.grace_until.is_some() && is_open && provider.has_user(user)
         });
-        let ends: Vec<_> = users.map(|user| user.must_log_in_by()).collect();
+        let affected = Vec::from_iter(users);
+        let config = &provider.config;
+        let mut grants = affected.iter().filter_map(|user| Grant::of(self, config, &state, user));
+        let cause = match grants.any(|old| old.possible_lifetime(config, self.now()).is_some()) {
+            true => format!(
+                "; if their refresh tokens have reached a maximum age, set \
+                 {}.refresh_token_lifetime",
+                config.block()
+            ),
+            false => String::new(),
+        };
+        let ends: Vec<_> = affected.iter().map(|user| user.must_log_in_by()).collect();
         let waiting = ends.iter().flatten().count();
         Some(match ends.iter().max()? {
             Some(end) => {
                 let problem = format!(
                     "{waiting} users must log in again before {end} or be suspended; until they \
-                     do, they have no administrator permissions"
+                     do, they have no administrator permissions{cause}"
                 );
                 Alarm::new(GRACE.code, &problem)
             }
             None => {
                 let problem = format!(
-                    "{} users are suspended until they log in again (`oidc grace list`)",
+                    "{} users are suspended until they log in again (`oidc grace list`){cause}",
                     ends.len()
                 );
                 Alarm::new(GRACE.code, &problem).with_remedy(

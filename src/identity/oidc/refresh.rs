@@ -114,6 +114,27 @@ impl Refresh<'_> {
         self.user.id
     }
 
+    /// Returns the time since the sign-in of the token.
+    pub(super) fn token_age(&self) -> Duration {
+        self.grant.age(self.sso.now()).unwrap_or_default()
+    }
+
+    /// Returns the cause of a refusal that can come from a maximum age which the provider does not
+    /// state. That is possible only if the provider accepts no token as old as this one.
+    pub(super) fn possible_end(&self, failure: &Failure, accepted: Duration) -> Option<Failure> {
+        let config = &self.provider.config;
+        let age = self.grant.possible_lifetime(config, self.sso.now())?;
+        let states_ends = self.provider.stated_ends.lock().values().any(|seen| seen.end.is_some());
+        let days = age.as_secs() / 86_400;
+        (failure.reason == Reason::InvalidGrant && age > accepted && !states_ends).then(|| {
+            failure.reason.because(format!(
+                "{failure}; if the provider limits the age of refresh tokens, set \
+                 {}.refresh_token_lifetime to {days}d",
+                config.block()
+            ))
+        })
+    }
+
     /// Returns true if a sign-in has obtained a newer token since the refresh began.
     pub(super) fn is_superseded(&self) -> bool {
         let state = self.sso.cluster.state();

@@ -25,6 +25,8 @@ struct Round<'a> {
     gap: Duration,
     /// Users whose token works, in the order of the answers.
     confirmed: Vec<UserId>,
+    /// Age of the oldest token that works.
+    accepted_age: Duration,
     /// Users with access whose token is refused.
     refused: Vec<(Refresh<'a>, Failure)>,
     /// Users with access who could not be checked.
@@ -71,9 +73,11 @@ impl Sso {
         let gets_grace = round.has_many_refusals();
         let mut denials = Vec::new();
         for (refresh, failure) in &round.refused {
+            let possible_end = refresh.possible_end(failure, round.accepted_age);
             denials.push(async move {
+                let failure = possible_end.as_ref().unwrap_or(failure);
                 // The next round repeats a denial that was not stored.
-                let _ = match gets_grace {
+                let _ = match gets_grace || possible_end.is_some() {
                     _ if !self.cluster.leads() => return,
                     true => refresh.start_grace_period(failure).await,
                     false => refresh.deny(failure).await,
@@ -113,7 +117,8 @@ impl Sso {
         let mut results = stream::iter(users).map(refresh).buffer_unordered(REFRESHES_MAX);
         while let Some(finished) = results.next().await {
             let failure = match finished {
-                Some((user, _, Ok(Outcome::Checked))) => {
+                Some((user, refresh, Ok(Outcome::Checked))) => {
+                    round.accepted_age = round.accepted_age.max(refresh.token_age());
                     provider.failed_refreshes.lock().remove(&user.0);
                     round.confirmed.push(user);
                     continue;

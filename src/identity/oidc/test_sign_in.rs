@@ -165,6 +165,16 @@ fn warnings(config: &ProviderConfig, verified: &Verified, user: &User) -> Vec<St
     warnings
 }
 
+fn namesake_warning(state: &State, user: &User, other: &User) -> String {
+    let remedy = if state.verified_namesake(user).is_some() {
+        "making the account the owner links the two"
+    } else {
+        "the account becomes a separate user without it; if it is the same person, run `users \
+         link` after the first login"
+    };
+    format!("user {} ({}) already has this name or address: {remedy}", other.id, other.name)
+}
+
 /// Returns raw claims as text of a limited size, without `_claim_sources`, which can hold tokens.
 fn printable(mut claims: Value) -> String {
     for source in ["id_token", "userinfo"] {
@@ -206,24 +216,16 @@ impl Visit {
                     Reason::NoRefreshToken.because("the provider issued no refresh token");
                 ("", Some(Err(failure)))
             }
-            Offline::Stored => ("stored", Some(Ok(()))),
+            Offline::Stored => ("stored", self.try_stored(provider, &state, &user).await),
             Offline::Issued(mut grant) => {
-                let refresh = match self.candidate.is_some() && config.is_refresh_optional {
-                    true => Some(Box::pin(self.sso.try_refresh(provider, &mut grant)).await),
-                    false => None,
-                };
+                let refresh = self.try_grant(provider, &mut grant).await;
                 account.discard(&grant).await;
                 ("issued", refresh)
             }
         };
         let has_refreshed = matches!(refresh, Some(Ok(())));
         let namesake = state.namesake(&user).filter(|_| self.candidate.is_some());
-        let remedy = if state.verified_namesake(&user).is_some() {
-            "making the account the owner links the two"
-        } else {
-            "the account becomes a separate user without it; if it is the same person, run `users \
-             link` after the first login"
-        };
+        let conflict = namesake.map(|other| namesake_warning(&state, &user, other));
         if namesake.is_some() {
             // The administrator must see who has signed in. One value of each pair is empty.
             user.name.push_str(&user.claimed_name);
@@ -237,9 +239,7 @@ impl Visit {
                  refresh_interval to auto"
             )
         }));
-        warnings.extend(namesake.map(|other| {
-            format!("user {} ({}) already has this name or address: {remedy}", other.id, other.name)
-        }));
+        warnings.extend(conflict);
         let has_passed = self.candidate.is_some() && refusal.is_none();
         let role = user.role.as_str_name().trim_start_matches("USER_ROLE_");
         let report = TestReport {
@@ -256,6 +256,37 @@ impl Visit {
         };
         let account = has_passed.then(|| verified.claims.clone());
         self.finish_test(id, &Outcome { report, account, has_refreshed }).await
+    }
+
+    /// Refreshes a token if the result decides whether a new provider checks its accounts.
+    async fn try_grant(
+        &self,
+        provider: &Provider,
+        grant: &mut Grant,
+    ) -> Option<Result<(), Failure>> {
+        match self.candidate.is_some() && provider.config.is_refresh_optional {
+            true => Some(Box::pin(self.sso.try_refresh(provider, grant)).await),
+            false => None,
+        }
+    }
+
+    /// Like [`Self::try_grant`], for the user's stored token. A check that is running is the proof,
+    /// and a second refresh could race with its rotation.
+    async fn try_stored(
+        &self,
+        provider: &Provider,
+        state: &State,
+        user: &User,
+    ) -> Option<Result<(), Failure>> {
+        let is_checked = self.sso.providers().iter().any(|running| {
+            running.config.refresh_interval.is_some()
+                && running.has_user(user)
+                && Grant::of(&self.sso, &running.config, state, user).is_some()
+        });
+        if is_checked {
+            return Some(Ok(()));
+        }
+        self.try_grant(provider, &mut self.sso.newest_grant(&provider.config, state, user)?).await
     }
 
     /// Ends the test of an attempt with a failure. Returns the failure of any other attempt.

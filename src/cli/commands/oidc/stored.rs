@@ -31,7 +31,7 @@ pub struct SetArgs {
     /// Allow only these email addresses
     #[arg(long, value_name = "EMAIL", value_delimiter = ',')]
     allowed_user: Vec<String>,
-    /// Allow only members of this group; can be repeated
+    /// Allow only members of this group; repeat it for each group, because names can have commas
     #[arg(long, value_name = "GROUP")]
     allowed_group: Vec<String>,
     /// Allow every account of the provider

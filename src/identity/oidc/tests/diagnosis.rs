@@ -27,6 +27,9 @@ async fn a_group_that_the_provider_spells_differently_is_an_alarm() {
         ("/ops", json!(["ops"]), "but the provider sends"),
         ("Ops", json!(["/it/ops"]), "but the provider sends"),
         ("ops", json!([]), "sends no groups"),
+        ("'leads, ops'", json!(["ops"]), "\"leads, ops\" as one group, comma included"),
+        ("'leads, ops'", json!(["leads, ops", "ops"]), ""),
+        ("'cn=ops,o=corp'", json!(["cn=dev,o=corp"]), ""),
         ("/ops", json!(["/sales/ops"]), ""),
         ("ops", json!(["ops", "/ops"]), ""),
     ] {

@@ -81,6 +81,37 @@ async fn the_end_of_a_token_suspends_at_once_only_a_user_who_was_warned() {
     }
 }
 
+/// Auth0 states no end, and refuses an expired token with the words for a revoked one.
+#[tokio::test]
+async fn the_oldest_token_of_a_provider_that_states_no_end_gets_a_grace_period() {
+    for (keys, token, gets_grace) in
+        [("", "ann:1", true), ("", "bob:1", false), ("refresh_token_lifetime: 0", "ann:1", false)]
+    {
+        let mut portal = start(keys).await;
+        portal.pass(10 * DAY).await;
+        portal.select("bob:1");
+        portal.join().await;
+        portal.pass(20 * DAY).await;
+        portal.provider.lock().refused.insert(token.into(), "Unknown or invalid refresh token.");
+        portal.refresh().await;
+        let is_any_suspended = portal.sso.cluster.state().users().any(|user| user.is_suspended());
+        assert_eq!(is_any_suspended, !gets_grace, "{keys} {token}");
+        assert_eq!(portal.has_record("user.grace", "refresh_token_lifetime to 30d"), gets_grace);
+        assert_eq!(portal.alarms().await.contains("refresh_token_lifetime"), gets_grace);
+    }
+}
+
+#[tokio::test]
+async fn the_oldest_token_gets_no_grace_period_from_a_provider_that_states_its_end() {
+    let portal = start("").await;
+    portal.provider.lock().overrides.push(("/token", "refresh_expires_in", json!(30 * 86_400)));
+    portal.pass(20 * DAY).await;
+    portal.refresh().await;
+    portal.provider.lock().refused.insert("ann:1".into(), "Stale token");
+    portal.refresh().await;
+    assert!(portal.user().is_suspended());
+}
+
 /// Source: learn.microsoft.com/security/zero-trust/develop/configure-tokens-group-claims-app-roles.
 fn omit_groups(portal: &Portal) {
     let mut provider = portal.provider.lock();

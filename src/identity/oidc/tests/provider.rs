@@ -38,8 +38,8 @@ pub(super) struct Answers {
     /// True if the last authorization request asked for offline access.
     pub(super) is_offline: bool,
     pub(super) revoked: Vec<String>,
-    /// Number of the next requests for tokens that exceed the rate limit.
-    pub(super) limited_requests: usize,
+    /// Number of the next refreshes that exceed the rate limit.
+    pub(super) limited_refreshes: usize,
     /// Tokens of all refreshes, in their order.
     pub(super) refreshed: Vec<String>,
     /// Error with which each authorization request is refused.
@@ -80,7 +80,7 @@ pub(super) async fn start() -> Arc<Mutex<Answers>> {
         only_token: None,
         is_offline: false,
         revoked: Vec::new(),
-        limited_requests: 0,
+        limited_refreshes: 0,
         refreshed: Vec::new(),
         login_error: None,
         overrides: Vec::new(),
@@ -106,8 +106,8 @@ async fn answer(
     }
     let mut answers = answers.lock();
     let (status, body) = match uri.path() {
-        "/token" if answers.limited_requests > 0 => {
-            answers.limited_requests -= 1;
+        "/token" if answers.limited_refreshes > 0 && form.contains_key("refresh_token") => {
+            answers.limited_refreshes -= 1;
             return (StatusCode::TOO_MANY_REQUESTS, [("retry-after", "1")]).into_response();
         }
         "/token" => answers.tokens(form),

@@ -17,7 +17,7 @@ async fn a_round_waits_for_a_rate_limit_and_continues() {
     let mut portal = Portal::new("refresh_interval: 1s").await;
     portal.select("ann:1");
     portal.join().await;
-    portal.provider.lock().limited_requests = 1;
+    portal.provider.lock().limited_refreshes = 1;
     let start = Instant::now();
     portal.refresh().await;
     assert!(start.elapsed() >= Duration::from_secs(1));

@@ -4,6 +4,7 @@ use hydrascale_api_types::oidc::TestReport;
 use hydrascale_config::{ApiSecret, ClientSecret};
 use hydrascale_identity::oidc::open_provider;
 use hydrascale_proto::state::v1::{CreateUser, StartSignIn};
+use hydrascale_raft::FEATURE_LEVELS;
 use hydrascale_state::testing::op;
 use hydrascale_state::{State, UserRole};
 use hydrascale_webhooks::WebhookOptions;
@@ -207,4 +208,21 @@ async fn the_check_is_on_by_default_only_for_a_new_provider_whose_refresh_works(
             "{warnings}"
         );
     }
+}
+
+#[tokio::test]
+async fn settings_that_the_previous_release_cannot_read_wait_for_the_upgrade() {
+    let tailnet = TestTailnet::new().await;
+    tailnet.control.set_feature_level(FEATURE_LEVELS.min);
+    for (key, value) in [("refresh_interval", "auto"), ("refresh_token_lifetime", "30d")] {
+        let mut body = provider("https://id", "hush");
+        body["settings"][key] = json!(value);
+        let (code, error) = tailnet.call("POST", "/oidc/provider/test", Some(body)).await;
+        assert!(code == 400 && error.to_string().contains("a finished upgrade"), "{error}");
+    }
+    let test = tailnet.ok("POST", "/oidc/provider/test", provider("https://id", "hush")).await;
+    finish_test(&tailnet, &test, true).await;
+    tailnet.ok("POST", "/oidc/provider", json!({"testId": test["id"]})).await;
+    let settings = tailnet.cluster.state().stored_provider().unwrap().settings.clone();
+    assert!(!settings.contains("refresh_interval"), "{settings}");
 }
