@@ -16,6 +16,7 @@ mod question;
 mod steps;
 mod summary;
 mod tickle;
+mod vrrp;
 
 #[cfg(test)]
 mod tests;

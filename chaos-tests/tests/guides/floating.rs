@@ -26,6 +26,20 @@ const START_LAPTOP: &str = "
     tailscaled --tun=userspace-networking --socks5-server=localhost:1055 --state=mem: \
         &>>/var/log/tailscaled.log &
     echo $! >/run/tailscaled.pid";
+/// A router of somebody else, with the ID that the floating address suggests.
+const START_OTHER_ROUTER: &str = "cat >router.conf <<END
+vrrp_instance other {
+    interface $(ip -o route show 10.0.0.0/24 | cut -d' ' -f3)
+    state MASTER
+    priority 255
+    virtual_router_id 100
+    virtual_ipaddress {
+        10.0.0.200/32
+    }
+}
+END
+/usr/sbin/keepalived --dont-fork --vrrp --use-file $PWD/router.conf --pid /run/router.pid \
+    --vrrp_pid /run/router-vrrp.pid &>/var/log/router.log &";
 /// A client without TCP keep-alives, like a phone: only the new holder can tell it of a takeover.
 const START_SILENT_CLIENT: &str = r#"cat >client.py <<'END'
 import http.client, os, sys, time
@@ -51,8 +65,13 @@ pub(super) async fn survive(context: Context) -> Result<()> {
         let options = format!("--url http://{address} --floating-address {address}");
         expect_refusal(&hosts, &options, reason).await?;
     }
+    hosts.run("other", START_OTHER_ROUTER).await?;
+    retry(&hosts, "other", "ip address | grep 10.0.0.200").await?;
     let site = Site::set_up(hosts, format!("http://{ADDRESS}")).await?;
     let hosts = &site.hosts;
+    for host in REPLICAS {
+        hosts.run(host, "grep 'virtual_router_id 101$' /etc/hydrascale/keepalived.conf").await?;
+    }
     let layout = format!("Layout: floating address {ADDRESS}; .* within {} s", BOUND.as_secs());
     hosts.run("r2", &format!("hydrascale cluster status | grep '{layout}'")).await?;
     site.add_laptop("laptop").await?;

@@ -14,7 +14,8 @@ use tokio::time::{Instant, sleep};
 
 use super::generated::{read_unedited, with_header};
 use super::host::{Access, Host, systemctl};
-use super::{balancer, lan};
+use super::lan::Interface;
+use super::{balancer, lan, vrrp};
 
 const PROGRAM: &str = "/usr/sbin/keepalived";
 const UNIT: &str = "hydrascale-keepalived";
@@ -25,7 +26,7 @@ const TAKEOVER_LIMIT: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Checks that this host can take `address`, and returns the interface for it.
-pub(super) fn check(address: IpAddr) -> anyhow::Result<String> {
+pub(super) fn check(address: IpAddr) -> anyhow::Result<Interface> {
     ensure!(
         Path::new(PROGRAM).exists(),
         "the floating address {address} needs {PROGRAM}; install the package keepalived, and \
@@ -51,8 +52,15 @@ pub(super) fn install(host: &Host, config: &Config, out: &mut Output<'_>) -> any
     };
     let program = env::current_exe().context("cannot find the path of this program")?;
     let port = balancer::installed_statistics_port(host)?;
-    let text = render(address, &check(address)?, &program, port, config);
-    if read_unedited(&path)?.as_ref() != Some(&text) {
+    let interface = check(address)?;
+    let installed = read_unedited(&path)?;
+    // A host that has the address does not hear its own advertisements.
+    let router_id = match installed.as_deref().and_then(|text| router_id_in(text, address)) {
+        Some(id) => id,
+        None => vrrp::router_id(address, &interface)?,
+    };
+    let text = render(address, &interface.name, router_id, &program, port, config);
+    if installed.as_ref() != Some(&text) {
         if has_unit {
             systemctl(&["stop"], UNIT)?;
         }
@@ -96,17 +104,21 @@ pub(super) async fn start_first(host: &Host, config: &Config, out: &mut Output<'
     }
 }
 
+/// Returns the router ID in a file that [`render`] has written for `address`.
+pub(super) fn router_id_in(text: &str, address: IpAddr) -> Option<u8> {
+    let lines = || text.lines().map(str::trim);
+    lines().find(|line| *line == IpNet::from(address).to_string())?;
+    lines().find_map(|line| line.strip_prefix("virtual_router_id ")?.parse().ok())
+}
+
 pub(super) fn render(
     address: IpAddr,
     interface: &str,
+    router_id: u8,
     program: &Path,
     statistics_port: u16,
     config: &Config,
 ) -> String {
-    let last_byte = match address {
-        IpAddr::V4(address) => address.octets()[3],
-        IpAddr::V6(address) => address.octets()[15],
-    };
     let tickle = format!(
         "'{}' setup tickle {} '{}'",
         program.display(),
@@ -116,7 +128,7 @@ pub(super) fn render(
     // With the longest prefix, the host's own connections never start from the address.
     let body = TEMPLATE
         .replace("ADDRESS", &IpNet::from(address).to_string())
-        .replace("ROUTER_ID", &if last_byte == 0 { u8::MAX } else { last_byte }.to_string())
+        .replace("ROUTER_ID", &router_id.to_string())
         .replace("STATISTICS_PORT", &statistics_port.to_string())
         .replace("INTERFACE", interface)
         .replace("TICKLE", &tickle);

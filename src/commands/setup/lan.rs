@@ -19,8 +19,15 @@ const DISCARD_PORT: u16 = 9;
 const CLOUDS: &str =
     "most clouds cannot move an address this way, and need their own load balancer (--balancer)";
 
+/// Network interface of this host.
+#[derive(Debug)]
+pub(super) struct Interface {
+    pub(super) name: String,
+    pub(super) index: u32,
+}
+
 /// Returns the interface of the network that contains `address`.
-pub(super) fn interface_for(address: IpAddr) -> anyhow::Result<String> {
+pub(super) fn interface_for(address: IpAddr) -> anyhow::Result<Interface> {
     find_interface(address, &ip(&["address", "show"])?)
 }
 
@@ -56,20 +63,19 @@ fn ip(arguments: &[&str]) -> anyhow::Result<Value> {
 }
 
 /// `interfaces` is the output of `ip -json address show`.
-fn find_interface(address: IpAddr, interfaces: &Value) -> anyhow::Result<String> {
+fn find_interface(address: IpAddr, interfaces: &Value) -> anyhow::Result<Interface> {
     let mut networks = Vec::new();
     // VRRP and gratuitous ARP need a link with broadcasts, which excludes loopback and tunnels.
     let has_broadcast = |link: &&Value| items(&link["flags"]).any(|flag| flag == "BROADCAST");
     for link in items(interfaces).filter(has_broadcast) {
-        let name = link["ifname"].as_str().unwrap_or_default();
         let own = items(&link["addr_info"]).filter_map(network_of);
         // A single address is no network: it is the floating one, or that of a routed host.
         networks.extend(
-            own.filter(|net| net.prefix_len() < net.max_prefix_len()).map(|net| (net, name)),
+            own.filter(|net| net.prefix_len() < net.max_prefix_len()).map(|net| (net, link)),
         );
     }
     let matching = networks.iter().filter(|(net, _)| net.contains(&address));
-    let Some((net, name)) = matching.max_by_key(|(net, _)| net.prefix_len()) else {
+    let Some((net, link)) = matching.max_by_key(|(net, _)| net.prefix_len()) else {
         let list = Vec::from_iter(networks.iter().map(|(net, _)| net.to_string())).join(", ");
         let list = if list.is_empty() { "it has none" } else { list.as_str() };
         bail!(
@@ -81,7 +87,10 @@ fn find_interface(address: IpAddr, interfaces: &Value) -> anyhow::Result<String>
         address != net.network() && (address.is_ipv6() || address != net.broadcast()),
         "{address} is reserved in the network {net}; pass another floating address"
     );
-    Ok((*name).to_owned())
+    Ok(Interface {
+        name: link["ifname"].as_str().unwrap_or_default().to_owned(),
+        index: link["ifindex"].as_u64().unwrap_or_default().try_into()?,
+    })
 }
 
 fn items(list: &Value) -> impl Iterator<Item = &Value> {
@@ -113,8 +122,8 @@ mod tests {
             {"ifname": "eth1", "flags": ["BROADCAST"], "addr_info": [entry("fd00::11", 64, "global")]},
         ]);
         let find = |text: &str| find_interface(text.parse().unwrap(), &interfaces);
-        assert_eq!(find("10.0.0.100").unwrap(), "eth0");
-        assert_eq!(find("fd00::100").unwrap(), "eth1");
+        assert_eq!(find("10.0.0.100").unwrap().name, "eth0");
+        assert_eq!(find("fd00::100").unwrap().name, "eth1");
         for outside in ["10.0.1.1", "127.0.0.9", "10.9.0.9", "203.0.113.5", "fe80::9", "0.0.0.0"] {
             let error = find(outside).unwrap_err().to_string();
             assert!(

@@ -204,7 +204,7 @@ impl<'a> Installer<'a> {
             let interface = keepalived::check(address)?;
             // A joining host finds the address at a member.
             if !matches!(self.goal, Goal::Join(_)) {
-                lan::check_unused(address, &interface).await?;
+                lan::check_unused(address, &interface.name).await?;
             }
         }
         let host = NewHost {

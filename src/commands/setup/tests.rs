@@ -204,7 +204,8 @@ async fn a_keepalived_that_cannot_be_set_up_does_not_keep_the_replica_from_start
 
     let config = host.config().unwrap();
     let address = config.listeners.floating_address.unwrap();
-    let text = keepalived::render(address, "eth1", Path::new("/usr/bin/hydrascale"), 8082, &config);
+    let text =
+        keepalived::render(address, "eth1", 255, Path::new("/usr/bin/hydrascale"), 8082, &config);
     for line in [
         "interface eth1\n",
         "/dev/tcp/127.0.0.1/8082 ",
@@ -214,6 +215,8 @@ async fn a_keepalived_that_cannot_be_set_up_does_not_keep_the_replica_from_start
     ] {
         assert!(text.contains(line), "{line}: {text}");
     }
+    assert_eq!(keepalived::router_id_in(&text, address), Some(255));
+    assert_eq!(keepalived::router_id_in(&text, "2001:db8::1".parse().unwrap()), None);
 }
 
 #[tokio::test]
