@@ -143,7 +143,10 @@ fn call_at(dir: &Path, words: &[&str], is_terminal: bool) -> (u8, String, String
         false => String::new(),
     };
     let bucket = match dir.join(SECRET_FILE).exists() {
-        true => format!("backup:\n  url: s3://unused/a\n  recovery_secret_file: {SECRET_FILE}\n"),
+        true => format!(
+            "backup:\n  directory: local\n  url: s3://unused/a\n  \
+             recovery_secret_file: {SECRET_FILE}\n"
+        ),
         false => String::new(),
     };
     fs::write(&config, format!("{text}{keys}{bucket}")).unwrap();
@@ -239,6 +242,28 @@ fn the_credentials_for_a_bucket_come_from_the_file_of_the_service() {
         let (code, _, err) = call_apart(dir.path(), &[&["backup"], command].concat());
         assert!(code == 1 && err.contains("AWS_ACCESS_KEY_ID must be free of spaces"), "{err}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_local_backups_are_listed_while_the_bucket_fails() {
+    let dir = TempDir::new().unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let variables = format!(
+        "AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=b\nAWS_ENDPOINT_URL=http://{}\n",
+        listener.local_addr().unwrap()
+    );
+    let bucket = axum::Router::new().fallback(async || axum::http::StatusCode::FORBIDDEN);
+    tokio::spawn(axum::serve(listener, bucket).into_future());
+    fs::write(dir.path().join("environment"), variables).unwrap();
+    fs::write(dir.path().join(SECRET_FILE), RecoverySecret::generate().as_bytes()).unwrap();
+    let bytes: &[u8] = include_bytes!("testdata/releases/0.1.0/backup");
+    let cluster = check(bytes).unwrap().cluster_id;
+    let name = format!("local/hydrascale-a-id1-{cluster}-20270101T000000Z-run1.backup");
+    fs::create_dir(dir.path().join("local")).unwrap();
+    fs::write(dir.path().join(&name), bytes).unwrap();
+
+    let (code, out, err) = call_apart(dir.path(), &["backup", "list", "--wide"]);
+    assert!(code == 1 && out.contains(&name) && err.contains("s3://unused/a"), "{out}{err}");
 }
 
 #[test]
