@@ -7,6 +7,8 @@ use utoipa::ToSchema;
 use crate::Method::{Delete, Get, Post};
 use crate::Permission::Any;
 use crate::apikeys::KeyResponse;
+use crate::parameter::Kind::Id;
+use crate::parameter::path;
 use crate::schema::Time;
 use crate::{Empty, Endpoint, NoBody, UserJson};
 
@@ -25,6 +27,20 @@ pub const DELETE_SESSION: Endpoint<NoBody, Empty> =
         .sentence("signed", "sign out")
         .openapi("deleteSession", "Delete the caller's key")
         .for_limited_keys();
+
+pub const CHECK_NUMBER: Endpoint<NoBody, NumberResponse, 1> =
+    Endpoint::v1(Get, "/number/{number}", Any, "number.check")
+        .openapi("checkNumber", "Check whether a number is also the name of a user or a node")
+        .parameters(&[path("number", Id, "")])
+        .for_limited_keys();
+
+/// Objects that have a number as their name, and another ID. Only an import creates them.
+#[derive(Clone, Copy, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct NumberResponse {
+    pub names_user: bool,
+    pub names_node: bool,
+}
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]

@@ -1,5 +1,6 @@
 //! Users.
 
+use hydrascale_policy::explain::Named;
 use hydrascale_state::rights::Area::Users;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -19,6 +20,7 @@ pub const LIST_USERS: Endpoint<NoBody, UsersResponse> =
         .openapi("listUsers", "List users")
         .grpc("ListUsers")
         .parameters(&[
+            query("match", Text, "Filter by a name, address or ID in any spelling; overrides all."),
             query("name", Text, "Filter; overrides email and id."),
             query("email", Text, "Filter; overrides id."),
             query("id", Id, "Filter."),
@@ -137,4 +139,14 @@ pub struct CreateRequest {
     pub email: Option<String>,
     #[serde(alias = "picture_url")]
     pub picture_url: Option<String>,
+}
+
+impl Named for UserJson {
+    fn id(&self) -> u64 {
+        self.id
+    }
+
+    fn names(&self) -> [&str; 2] {
+        [&self.name, &self.email]
+    }
 }

@@ -4,8 +4,11 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 
 use anyhow::{anyhow, bail};
+use hydrascale_api_types::session::{CHECK_NUMBER, NumberResponse};
+pub(crate) use hydrascale_policy::explain::Reference;
 
-use crate::client::ClientError;
+use crate::client::{ApiClient, ClientError};
+use crate::commands::nodes::if_allowed;
 use crate::context::Context;
 use crate::program::print_if_stopped;
 
@@ -14,29 +17,6 @@ const QUOTED_BYTES_MAX: usize = "hskey-auth-0123456789ab-***".len();
 /// Number of targets above which a change needs a confirmation, as in the preview of one change.
 const ROUTINE_TARGETS_MAX: usize = 5;
 
-/// Argument that selects an object. `id:1` and `name:1` have one meaning; a bare `1` has both.
-#[derive(Clone, Copy)]
-pub(crate) struct Reference<'a> {
-    pub(crate) id: Option<&'a str>,
-    pub(crate) name: Option<&'a str>,
-}
-
-impl<'a> Reference<'a> {
-    pub(crate) fn of(text: &'a str) -> Self {
-        let (id, name) = match (text.strip_prefix("id:"), text.strip_prefix("name:")) {
-            (None, None) => (Some(text), Some(text)),
-            marked => marked,
-        };
-        // The API ignores an empty filter, and would return all objects.
-        Self { id, name: name.filter(|name| !name.is_empty()) }
-    }
-
-    /// Returns the ID, for objects whose IDs are numbers.
-    pub(crate) fn number(self) -> Option<u64> {
-        self.id?.parse().ok()
-    }
-}
-
 /// Returns the error for a text that is the ID of one object and the name of another.
 pub(crate) fn ambiguous(noun: &str, text: &str) -> anyhow::Error {
     let shown = if may_be_secret(text) { "..." } else { text };
@@ -44,6 +24,11 @@ pub(crate) fn ambiguous(noun: &str, text: &str) -> anyhow::Error {
         "{} is the ID of one {noun} and the name of another: write id:{shown} or name:{shown}",
         quote(text)
     )
+}
+
+/// Returns the kinds of object that have `number` as their name. Every key may ask.
+pub(crate) async fn named_by(api: &ApiClient, number: u64) -> Result<NumberResponse, ClientError> {
+    Ok(if_allowed(api, CHECK_NUMBER.call([&number])).await?.unwrap_or_default())
 }
 
 /// Parses the value of `--identifier`, in which a number is always an ID.

@@ -43,7 +43,7 @@ use hydrascale_raft::Fatal;
 use hydrascale_server::ServeError;
 use hydrascale_state::testing::op;
 use hydrascale_types::ReplicaId;
-use tokio::net::UnixListener;
+use tokio::net::{TcpListener, UnixListener};
 
 use super::{DemoArgs, EXIT_NO_RESTART, Hooks, Output, exit_code, run};
 
@@ -117,6 +117,18 @@ fn serve_router(world: TestTailnet, router: Router, socket: &Path) {
         let _world = world;
         axum::serve(listener, router).await.unwrap();
     });
+}
+
+/// Serves the API to callers with a key, and returns its URL.
+async fn serve_with_keys(world: TestTailnet) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = format!("http://{}", listener.local_addr().unwrap());
+    let router = world.router(Access::ApiKey);
+    tokio::spawn(async move {
+        let _world = world;
+        axum::serve(listener, router).await.unwrap();
+    });
+    address
 }
 
 /// Runs the commands of a transcript and returns a new transcript.
@@ -488,7 +500,7 @@ fn a_cluster_is_made_once_and_only_in_an_empty_directory() {
 fn the_response_of_the_first_available_replica_is_used() {
     let server = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
     let (dead, leaderless, alive, key) = server.block_on(async {
-        let bind = async || tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let bind = async || TcpListener::bind("127.0.0.1:0").await.unwrap();
         let dead = bind().await.local_addr().unwrap();
         let worlds = [TestTailnet::new().await, TestTailnet::new().await];
         worlds[0].control.set_available(false);
@@ -536,7 +548,7 @@ fn a_replica_that_answers_is_not_called_unreachable() {
         let never = hydrascale_types::Timestamp::from_unix_ms(i64::from(u32::MAX) * 1000);
         let key = tailnet.api_key(9, Some(never)).await;
         tailnet.control.set_available(false);
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("http://{}", listener.local_addr().unwrap());
         let router = tailnet.router(Access::ApiKey);
         tokio::spawn(async move {

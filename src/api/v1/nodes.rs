@@ -102,7 +102,7 @@ fn named_node(call: &Call, state: &State, text: &str) -> Option<NodeId> {
 pub(super) fn named_user<'a>(state: &'a State, text: &str) -> Option<&'a hydrascale_state::User> {
     let user = match text.strip_prefix("id:").and_then(|id| id.parse().ok()) {
         Some(id) => state.user(UserId(id)),
-        None => state.user_by_name(text),
+        None => state.user_by_name(text.strip_prefix("name:").unwrap_or(text)),
     };
     user.map(AsRef::as_ref)
 }

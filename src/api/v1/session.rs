@@ -1,7 +1,7 @@
 //! Routes under `/session`, about the caller's own key.
 
 use hydrascale_api_types::apikeys::KeyResponse;
-use hydrascale_api_types::session::{self as endpoints, SessionResponse};
+use hydrascale_api_types::session::{self as endpoints, NumberResponse, SessionResponse};
 use hydrascale_api_types::{Empty, NoBody, ROLES, UserJson, role_name};
 use hydrascale_config::PolicyMode;
 use hydrascale_proto::state::v1::command::Op;
@@ -9,6 +9,7 @@ use hydrascale_proto::state::v1::{DeleteApiKey, RedeemSignInLink};
 use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::secret::SecretKind;
 
+use crate::body::parse_id;
 use crate::call::Call;
 use crate::credential::new_secret;
 use crate::error::{ApiError, ApiResult};
@@ -22,6 +23,20 @@ pub(crate) fn routes() -> Routes {
         .serve(endpoints::GET_SESSION, get)
         .serve(endpoints::CREATE_SESSION, create)
         .serve(endpoints::DELETE_SESSION, delete)
+        .serve(endpoints::CHECK_NUMBER, check_number)
+}
+
+/// Lets a key that cannot list users or nodes find out whether an ID could be meant as a name.
+async fn check_number(call: Call, [number]: Path<1>, _: NoBody) -> ApiResult<NumberResponse> {
+    let id = parse_id(&number, "path.number")?;
+    let state = call.state();
+    let caller = call.caller();
+    let names_user =
+        state.users_by_name(&number).any(|user| user.id.0 != id && caller.sees(Some(user.id), &[]));
+    let names_node = state
+        .node_by_given_name(&number)
+        .is_some_and(|node| node.id.0 != id && caller.sees(node.user_id, &node.tags));
+    Ok(NumberResponse { names_user, names_node })
 }
 
 async fn get(call: Call, _: Path<0>, _: NoBody) -> ApiResult<SessionResponse> {

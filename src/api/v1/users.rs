@@ -5,6 +5,7 @@ use std::time::Duration;
 use hydrascale_api_types::users::{self as endpoints, CreateRequest, UserResponse, UsersResponse};
 use hydrascale_api_types::{NoBody, UserJson, Warnings};
 use hydrascale_config::{OidcConfig, ProviderConfig};
+use hydrascale_policy::explain::matching_users;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
     CreateUser, DestroyUser, RenameUser, SetUserRole, SetUserSuspended, SuspendedBy,
@@ -37,7 +38,7 @@ pub(crate) fn routes() -> Routes {
         .serve(endpoints::RESTORE_USER, set_suspended::<false>)
 }
 
-/// Lists users. Of several filters, only the first of name, e-mail and id is used.
+/// Lists users. Of several filters, only the first of match, name, e-mail and id is used.
 async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<UsersResponse> {
     let state = call.state();
     let params = call.params()?;
@@ -49,8 +50,11 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<UsersResponse> {
     let is_exact = wanted.is_some_and(|text| state.users().any(|user| user.email == text));
     let is_same_email =
         |own: &str, text: &str| own == text || !is_exact && own.eq_ignore_ascii_case(text);
+    let matching = params.text("match").map(|text| matching_users(text, state.users()));
     let users = state.users().filter(|user| {
-        if let Some(name) = params.text("name") {
+        if let Some(matching) = &matching {
+            matching.iter().any(|found| found.id == user.id)
+        } else if let Some(name) = params.text("name") {
             // A user without a name is listed with the e-mail address as name.
             user.name == name || user.name.is_empty() && is_same_email(&user.email, name)
         } else if let Some(email) = params.text("email") {

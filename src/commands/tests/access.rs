@@ -1,14 +1,12 @@
 //! A member and an approver, each signed in over HTTP.
 
-use hydrascale_api::Access;
 use hydrascale_api::testing::{TestTailnet, session};
 use hydrascale_config::Environment;
 use hydrascale_state::testing::op;
-use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 
 use super::examples::first_example;
-use super::{call, environment};
+use super::{call, environment, serve_with_keys};
 
 const POLICY: &str = r#"{"groups": {"group:prod": [], "group:leads": ["bob@"]},
     "tagOwners": {"tag:db": []},
@@ -65,13 +63,7 @@ async fn start() -> [Environment; 2] {
     world.node("carol", "db", &["tag:db"]).await;
     world.propose(op::requestable("group:prod")).await;
     let keys = [session(&world, 1).await, session(&world, 2).await];
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = format!("http://{}", listener.local_addr().unwrap());
-    let router = world.router(Access::ApiKey);
-    tokio::spawn(async move {
-        let _world = world;
-        axum::serve(listener, router).await.unwrap();
-    });
+    let address = serve_with_keys(world).await;
     keys.map(|key| {
         environment(&[("HYDRASCALE_CLI_ADDRESS", &address), ("HYDRASCALE_CLI_API_KEY", &key)])
     })

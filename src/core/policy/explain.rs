@@ -11,6 +11,7 @@ mod evaluator;
 mod finding;
 mod posture;
 mod question;
+mod reference;
 mod report;
 mod rules;
 #[cfg(test)]
@@ -26,4 +27,5 @@ pub use self::endpoint::Endpoint;
 pub use self::finding::{Finding, Rulebook};
 pub use self::posture::{FailedCondition, FailedPosture};
 pub use self::question::{Connection, ExplainError, ExplainErrorReason, Part, Question};
+pub use self::reference::{Named, Reference, matching_users, only_user};
 pub use self::report::{AllowingRule, RuleKind, RuleReport, Truncated};

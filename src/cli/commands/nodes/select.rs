@@ -8,10 +8,9 @@ use hydrascale_api_types::NodeJson;
 use hydrascale_api_types::nodes::{GET_NODE, LIST_NODES};
 use hydrascale_api_types::undo::LIST_DELETED_NODES;
 
-use super::if_allowed;
 use crate::client::ApiClient;
 use crate::commands::undo::deleted::{node_ids, only_id};
-use crate::targets::Reference;
+use crate::targets::{Reference, named_by};
 
 /// Selection of a node.
 #[derive(Debug, Args)]
@@ -92,16 +91,12 @@ pub(crate) async fn find_id(api: &ApiClient, text: &str) -> anyhow::Result<u64> 
     let Some(id) = reference.number() else {
         return Ok(Box::pin(find(api, text)).await?.id);
     };
-    let Some(name) = reference.name else { return Ok(id) };
-    let named = if_allowed(api, LIST_NODES.call([]).query("name", name)).await?;
-    match named.and_then(|mut list| list.nodes.pop()).filter(|node| node.id != id) {
-        None => Ok(id),
-        // An imported node can have such a name. It must not stand in for the ID of a deleted node.
-        Some(node) => bail!(
-            "{text} can be an ID, and is the name of node {}: write id:{text} or name:{text}",
-            node.id
-        ),
-    }
+    // An imported node can have such a name. It must not stand in for the ID of a deleted node.
+    ensure!(
+        reference.name.is_none() || !named_by(api, id).await?.names_node,
+        "{text} can be an ID, and is the name of another node: write id:{text} or name:{text}"
+    );
+    Ok(id)
 }
 
 /// Like [`find_id`], but also finds a deleted node. A name that a new node has taken is ambiguous.

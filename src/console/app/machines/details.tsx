@@ -83,7 +83,7 @@ function Found({ machine, all }: { machine: Machine; all: Machine[] }) {
           {can('devices:posture_attributes:read') && <Posture machine={machine} />}
         </div>
       </div>
-      <AccessReport title="Who has access" query={{ destination: machine.id }} />
+      <AccessReport title="Who has access" query={{ destination: `id:${machine.id}` }} />
       <History target={`node ${machine.id}`} />
     </Page>
   );

@@ -39,7 +39,7 @@ export function UserPage({ user }: { user: Person }) {
       {can('auth_keys:read') && <AuthKeys user={user} />}
       <ApiKeys user={user} />
       <Created user={user} />
-      <AccessReport title="What this user can reach" query={{ user: user.id }} />
+      <AccessReport title="What this user can reach" query={{ user: `id:${user.id}` }} />
       {can('logs:configuration:read') && <History target={`user ${user.id}`} />}
     </Page>
   );

@@ -36,13 +36,13 @@ pub(super) fn search(context: NodeContext<'_>, text: &str) -> BTreeSet<String> {
     found.find(|matches| !matches.is_empty()).unwrap_or_default()
 }
 
-/// Returns the ids of the nodes, the names of the services, and the addresses of the records that have
+/// Returns the nodes as `id:ID`, the names of the services, and the addresses of the records that have
 /// a full name.
 fn targets(context: NodeContext<'_>, name: &str) -> BTreeSet<String> {
     let config = &context.config.dns;
     let state = &context.input.state;
     if let Some(node) = node_by_name(state, name, &config.base_domain) {
-        return [node.id.to_string()].into();
+        return [format!("id:{}", node.id)].into();
     }
     if let Some(service) = service_by_name(state, name, &config.base_domain) {
         return [service.name.clone()].into();
@@ -50,7 +50,7 @@ fn targets(context: NodeContext<'_>, name: &str) -> BTreeSet<String> {
     let records = extra_records(config, state).into_iter().filter(|record| record.name == name);
     let aliases = state.dns_aliases().filter(|alias| alias.name == name);
     let aliased = aliases.filter_map(|alias| match state.alias_target(&alias.value)? {
-        AliasTarget::Node(node) => Some(node.id.to_string()),
+        AliasTarget::Node(node) => Some(format!("id:{}", node.id)),
         AliasTarget::Service(service) => Some(service.name.clone()),
     });
     records.map(|record| record.value).chain(aliased).collect()

@@ -107,7 +107,7 @@ fn advice(input: &NetmapInput, source: &Node) -> &'static str {
 /// Returns `None` if the destination does not exist, or the source may not know it.
 fn reach(context: NodeContext<'_>, source: &Node, question: &Question) -> Option<Reach> {
     let mut rulebook = Rulebook::new(&context.input.engine, &context.input.state);
-    let src = rulebook.resolve(&source.id.to_string()).ok()?.pop()?;
+    let src = rulebook.resolve(&format!("id:{}", source.id)).ok()?.pop()?;
     let dst = rulebook.resolve(&destination(context, &question.dst)?).ok()?.pop()?;
     let finding = rulebook.find(&src, &dst, question.connection);
     let Some(way) = Way::of(context, &src, &dst, question.connection, &finding) else {
@@ -137,7 +137,7 @@ fn destination(context: NodeContext<'_>, name: &str) -> Option<String> {
         return Some(name.to_owned());
     }
     let node = context.input.state.node_by_given_name(name);
-    node.map(|node| node.id.to_string()).or_else(|| names::search(context, name).pop_first())
+    node.map(|node| format!("id:{}", node.id)).or_else(|| names::search(context, name).pop_first())
 }
 
 fn is_in_netmap(way: &Way<'_>, source: &Node) -> bool {

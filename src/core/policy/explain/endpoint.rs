@@ -3,11 +3,12 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use hydrascale_state::{Node, State};
+use hydrascale_state::{Node, State, User};
 use hydrascale_types::NodeId;
 use ipnet::IpNet;
 
 use super::question::ExplainErrorReason;
+use super::reference::{Reference, matching_users, only_node};
 use crate::document::Document;
 use crate::node_table::NodeTable;
 use crate::selector::owner::Owner;
@@ -55,6 +56,10 @@ impl EndpointResolver<'_> {
         let name = || text.to_owned();
         if self.document.names.provider_group(text).is_some() {
             return self.nodes(text, &Selector::Group(name()));
+        }
+        if Reference::of(text).name != Some(text) {
+            let node = self.node(text, only_node(text, self.state)?)?;
+            return Ok(vec![node.ok_or_else(|| ExplainErrorReason::Unknown(name()))?]);
         }
         match Selector::parse(text) {
             Ok(Selector::Host(_)) if !text.starts_with("host:") => self.bare_name(text),
@@ -138,11 +143,25 @@ impl EndpointResolver<'_> {
         Err(ExplainErrorReason::NoNode { name, reason })
     }
 
+    /// Returns the users that a rule would match with this name, or else those with another spelling.
+    fn users(&self, token: &str) -> Vec<&User> {
+        let named = self.table.users.named(token);
+        if !named.is_empty() {
+            return named;
+        }
+        let typed = matching_users(&format!("name:{token}"), self.state.users());
+        typed.into_iter().map(Arc::as_ref).collect()
+    }
+
     fn user(&mut self, token: &str) -> Result<Vec<Endpoint>, ExplainErrorReason> {
-        let users = self.table.users.named(token);
-        match users.as_slice() {
+        match self.users(token).as_slice() {
             [] => Err(ExplainErrorReason::NoUser(token.to_owned())),
-            [_] => self.nodes(token, &Selector::User(token.to_owned())),
+            [user] => {
+                let spellings = [token, &user.name, &user.email, &user.provider_id];
+                let is_own = |name: &&str| self.table.users.only_named(name) == Some(user.id);
+                let name = spellings.into_iter().find(is_own).unwrap_or(token).to_owned();
+                self.nodes(token, &Selector::User(name))
+            }
             many => {
                 let ids: Vec<String> = many.iter().map(|user| user.id.to_string()).collect();
                 Err(ExplainErrorReason::ManyUsers { name: token.to_owned(), ids: ids.join(", ") })
@@ -180,16 +199,19 @@ impl EndpointResolver<'_> {
     /// Resolves a name without a prefix or `@`: a node's id or name, a name of `hosts`, or a user.
     /// The host name that a node reports is no such name, because its user can choose any.
     fn bare_name(&mut self, name: &str) -> Result<Vec<Endpoint>, ExplainErrorReason> {
-        let by_id = name.parse().ok().and_then(|id| self.state.node(NodeId(id)));
-        let node = by_id.or_else(|| self.state.node_by_given_name(name));
-        self.check_subject(name, node)?;
-        let index = node.and_then(|node| self.table.index(node.id));
-        let node = index.map(|index| Endpoint::of_node(self.table, index));
+        let node = self.node(name, only_node(&name.to_lowercase(), self.state)?)?;
         let is_own = |host: &IpNet| node.iter().any(|known| known.addresses.contains(&host.addr()));
         let host = self.document.names.hosts.get(name).copied().filter(|host| !is_own(host));
-        let is_user = !self.table.users.named(name).is_empty();
+        // A user with another spelling does not make an exact name ambiguous.
+        let is_exact = host.is_some()
+            || self.state.node_by_given_name(name).is_some()
+            || self.state.services().with_label(name).is_some();
+        let is_user = match is_exact {
+            true => !self.table.users.named(name).is_empty(),
+            false => !self.users(name).is_empty(),
+        };
         let remedies = [
-            node.as_ref().and_then(|node| node.node).map(|id| format!("{id} (the node)")),
+            node.as_ref().and_then(|node| node.node).map(|id| format!("id:{id} (the node)")),
             host.map(|_| format!("host:{name}")),
             is_user.then(|| format!("{name}@ (the user)")),
         ];
@@ -206,6 +228,17 @@ impl EndpointResolver<'_> {
                 remedies: Vec::from_iter(remedies.into_iter().flatten()).join(", "),
             }),
         }
+    }
+
+    /// Returns the endpoint of the node that `name` stands for.
+    fn node(
+        &self,
+        name: &str,
+        node: Option<&Arc<Node>>,
+    ) -> Result<Option<Endpoint>, ExplainErrorReason> {
+        self.check_subject(name, node)?;
+        let index = node.and_then(|node| self.table.index(node.id));
+        Ok(index.map(|index| Endpoint::of_node(self.table, index)))
     }
 
     /// Fails if no rule applies to the node that `name` stands for.

@@ -141,6 +141,25 @@ pub enum ExplainErrorReason {
     /// The user does not exist.
     #[error("there is no user {0:?}: see `users list`")]
     NoUser(String),
+    /// A number that selects two objects.
+    #[error(
+        "\"{number}\" is the ID of one {noun} and the name of another: write id:{number} or \
+         name:{number}"
+    )]
+    IdAndName {
+        /// Kind of the objects.
+        noun: &'static str,
+        /// Number in the question.
+        number: u64,
+    },
+    /// A name that matches several users, where an ID can select one.
+    #[error("several users match {name:?}: write {remedies}, as `users list` shows them")]
+    SharedName {
+        /// Name in the question.
+        name: String,
+        /// IDs of the users.
+        remedies: String,
+    },
     /// A name that several users have; rules ignore such names.
     #[error("{name:?} is the name of several users (ids {ids}): specify an email address")]
     ManyUsers {
@@ -237,6 +256,9 @@ fn split_port(text: &str) -> Result<(String, Option<u16>), ExplainErrorReason> {
     let Some((name, port)) = text.rsplit_once(':') else {
         return Ok((text.to_owned(), None));
     };
+    if ["id", "name"].contains(&name) {
+        return Ok((text.to_owned(), None));
+    }
     let is_port = |c: char| c.is_ascii_digit() || [',', '-', '*'].contains(&c);
     if port.starts_with(|c: char| c.is_ascii_digit() || c == '*') && port.chars().all(is_port) {
         return Ok((name.to_owned(), parse_port(port)?));

@@ -50,7 +50,7 @@ fn an_ambiguous_name_is_an_error() {
     let policy = r#"{"hosts": {"alice": "10.1.2.3", "web": "100.64.0.4"}, "acls": []}"#;
     assert_eq!(
         answer(&net, policy, ("alice", "web", "")),
-        "src: \"alice\" is ambiguous: use one of 3 (the node), host:alice, alice@ (the user)"
+        "src: \"alice\" is ambiguous: use one of id:3 (the node), host:alice, alice@ (the user)"
     );
     // A host with an address of the node of the same name is that node.
     assert!(answer(&net, policy, ("alice@", "web", "")).starts_with("Denied"));

@@ -1,13 +1,15 @@
 //! Resolution of the names in the query of a report.
 
 use hydrascale_state::State;
-use hydrascale_types::{NodeId, UserId};
+use hydrascale_types::UserId;
 
 use super::super::permits::{Permit, named_term};
 use super::super::region::Hosts;
 use super::{ReportError, ReportQuery};
 use crate::engine::Engine;
+use crate::explain::reference::{only_node, only_user};
 use crate::explain::{Connection, ExplainErrorReason, Question};
+use crate::node_table::policy_users::local_name;
 use crate::plan::term::TermNo;
 use crate::selector::resolver::Resolver;
 use crate::selector::{Autogroup, Selector, parse_prefix};
@@ -47,7 +49,7 @@ impl Selection {
         Ok(Self {
             destination: hosts.map(|hosts| (dst, hosts)),
             connection,
-            user: query.user.as_deref().map(|name| find_user(engine, name)).transpose()?,
+            user: query.user.as_deref().map(|name| find_user(state, name)).transpose()?,
             group: query.group.as_deref().map(|name| find_group(engine, name)).transpose()?,
             omits_members: false,
         })
@@ -76,20 +78,11 @@ impl Selection {
     }
 }
 
-/// Finds a user. An ID goes first, because users can choose their names.
-fn find_user(engine: &Engine, name: &str) -> Result<UserId, ExplainErrorReason> {
-    let users = &engine.table.users;
-    if let Some(user) = name.parse().ok().and_then(|id| users.user(UserId(id))) {
-        return Ok(user.id);
-    }
-    match users.named(name).as_slice() {
-        [] => Err(ExplainErrorReason::NoUser(name.to_owned())),
-        [user] => Ok(user.id),
-        many => {
-            let ids = Vec::from_iter(many.iter().map(|user| user.id.to_string())).join(", ");
-            Err(ExplainErrorReason::ManyUsers { name: name.to_owned(), ids })
-        }
-    }
+/// Finds a user as the command line does, or else by the identity at a provider, as a rule can.
+fn find_user(state: &State, text: &str) -> Result<UserId, ExplainErrorReason> {
+    let by_identity = || state.user_by_provider_id(local_name(text));
+    let user = only_user(text, state.users())?.or_else(by_identity);
+    user.map(|user| user.id).ok_or_else(|| ExplainErrorReason::NoUser(text.to_owned()))
 }
 
 fn find_group(engine: &Engine, name: &str) -> Result<String, ExplainErrorReason> {
@@ -104,8 +97,7 @@ fn find_group(engine: &Engine, name: &str) -> Result<String, ExplainErrorReason>
 fn find_hosts(engine: &Engine, state: &State, text: &str) -> Result<Hosts, ExplainErrorReason> {
     let suffix = format!(".{}", state.base_domain());
     let label = text.trim_end_matches('.').strip_suffix(&suffix).unwrap_or(text);
-    let by_id = text.parse().ok().and_then(|id| state.node(NodeId(id)));
-    if let Some(node) = by_id.or_else(|| state.node_by_given_name(label)) {
+    if let Some(node) = only_node(label, state)? {
         // The owner of a node chooses its name, and must not hide another destination with it.
         let host = engine.document().names.hosts.get(text);
         let is_own = |address| state.node_by_ip(address).is_some_and(|owner| owner.id == node.id);
@@ -119,7 +111,7 @@ fn find_hosts(engine: &Engine, state: &State, text: &str) -> Result<Hosts, Expla
                 });
             }
         };
-        let remedies = format!("{} (the node), {other}", node.id);
+        let remedies = format!("id:{} (the node), {other}", node.id);
         return Err(ExplainErrorReason::Ambiguous { name: text.to_owned(), remedies });
     }
     let selector =
