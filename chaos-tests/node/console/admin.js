@@ -1,6 +1,7 @@
 // An administrator at a browser, who finds everything by its role and its label.
 const assert = require('node:assert/strict');
 const { once, EventEmitter } = require('node:events');
+const fs = require('node:fs');
 const axe = require('axe-core');
 
 /** Only ends a test that has failed, so it is long enough for a loaded machine. */
@@ -11,6 +12,16 @@ const QUIET_FRAMES = 5;
 function acceptQuestions() {
   const accept = () => window.keepsQuestions || document.querySelector('[role=alertdialog] .danger')?.click();
   new MutationObserver(accept).observe(document, { childList: true, subtree: true });
+}
+
+/** Replaces the console of the server with a bundle on disk, so that an edit needs no new executable. */
+async function serveBundle(context, dist) {
+  const headers = { 'Content-Security-Policy': fs.readFileSync(`${dist}/console.csp`, 'utf8') };
+  for (const [end, file] of Object.entries({ console: 'console.html', 'console/editor.js': 'editor.js' }))
+    await context.route(
+      (url) => url.pathname.endsWith(`/${end}`),
+      (route) => route.fulfill({ path: `${dist}/${file}`, headers }),
+    );
 }
 
 class Admin {
@@ -26,6 +37,7 @@ class Admin {
     const context = await browser.newContext(options);
     context.setDefaultTimeout(TIMEOUT_MS);
     await context.addInitScript(acceptQuestions);
+    if (process.env.CONSOLE_DIST) await serveBundle(context, process.env.CONSOLE_DIST);
     return new Admin(await context.newPage(), serverUrl);
   }
 

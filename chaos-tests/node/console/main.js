@@ -1,11 +1,11 @@
-// Runs one script of the console's tests: main.js SCRIPT SERVER_URL CHROMIUM
+// Runs one script of the console's tests: main.js SCRIPT SERVER_URL CHROMIUM HYDRASCALE
 // tests/console.rs starts it, with a cluster that has the user alice.
 const fs = require('node:fs');
 const { chromium } = require('playwright-core');
 const { Admin } = require('./admin');
 const { ask } = require('./fixture');
 
-const [script, serverUrl, executablePath] = process.argv.slice(2);
+const [script, serverUrl, executablePath, program] = process.argv.slice(2);
 const DEBUGGING_PORT = 9222;
 
 async function main() {
@@ -25,9 +25,9 @@ async function main() {
     ],
   });
   const admins = [];
-  const open = async () => admins[admins.push(await Admin.open(browser, serverUrl)) - 1];
+  const open = async (url = serverUrl) => admins[admins.push(await Admin.open(browser, url)) - 1];
   try {
-    await require(`./${script}`)({ open, serverUrl, port: DEBUGGING_PORT });
+    await require(`./${script}`)({ open, serverUrl, program, port: DEBUGGING_PORT });
     for (const admin of admins) admin.checkClean();
   } catch (error) {
     for (const [index, admin] of admins.entries()) error.stack += await admin.describe(`failure-${index}.png`);
