@@ -9,6 +9,9 @@ export function route() {
   return { page: !page || page === 'machines' ? 'nodes' : page, id, query: new URLSearchParams(query.join('?')) };
 }
 
+/** Returns the additional tailnet whose console this is, from a path such as `/t/acme/console`. */
+export const tailnetOfPage = () => /\/t\/([^/]+)\/console$/.exec(location.pathname)?.[1];
+
 export const parameter = (name: string) => route().query.get(name) ?? '';
 
 export function link(page: string, parameters: Record<string, string>) {
@@ -18,7 +21,7 @@ export function link(page: string, parameters: Record<string, string>) {
 
 /** Changes parameters without a new entry in the history. */
 export function setParameters(parameters: Record<string, string>) {
-  const { page, query } = route();
-  history.replaceState(null, '', link(page, { ...Object.fromEntries(query), ...parameters }));
+  const { page, id, query } = route();
+  history.replaceState(null, '', link(id ? `${page}/${id}` : page, { ...Object.fromEntries(query), ...parameters }));
   redraw();
 }
