@@ -3,17 +3,24 @@
 import type { ComponentChildren } from 'preact';
 import { ApiError, type Options, asError, call, cancelChanges, changeSignal } from './api';
 import { callAndFollow } from './enforcement';
+import type { Risk } from './openapi';
 import { redraw } from './redraw';
 
 /** Requests that do not change a tailnet. */
 const WITHOUT_DRY_RUN = /^\w+ \/v\d\/(cluster\/|certificate\/|oidc\/(test|provider)|webhooks\/.*\/test)/;
+
+/** Questions for the risks that can lock people out of the tailnet. No earlier answer covers them. */
+const LOCKOUTS = [
+  { code: 'own_access', title: 'Give up your own access?', confirmation: 'Give up my access' },
+  { code: 'last_owner', title: 'Leave the tailnet without an owner?', confirmation: 'Remove the last owner' },
+];
 
 export type Section = 'gained' | 'lost' | 'potential' | 'hosts' | 'nodes' | 'netmaps';
 export type Listing = { items: { text: string }[]; total: number };
 
 /** What a request would do. `T` is its response, which only some endpoints include. */
 export interface DryRun<T = unknown> {
-  effects: Record<Section, Listing> & { risks: { text: string }[]; incomplete: boolean; filtered: boolean };
+  effects: Record<Section, Listing> & { risks: Risk[]; incomplete: boolean; filtered: boolean };
   notes: string[];
   fingerprint: string;
   response?: T;
@@ -24,15 +31,28 @@ export interface ChangeOptions<T> extends Options {
   shown?: DryRun<T>;
   /** Adds to the effects in a question. */
   describe?: (preview: DryRun<T>) => ComponentChildren;
-  /** Shared by the requests of one action, so that the user can accept all at once. */
-  series?: { isAccepted: boolean };
+  series?: Series;
 }
+
+/** State that the requests of one action share. */
+export interface Series {
+  /** Kinds of risks that the user has accepted for all requests. */
+  accepted: Set<string>;
+  /** True while other requests follow, for which the caller needs its access. */
+  hasMore: boolean;
+}
+
+/** Thrown instead of a change that would lock out the caller before the end of its series. */
+export class Postponed extends Error {}
 
 export interface Question {
   title: string;
   /** The effects, or the reason why they are unknown. */
   preview: DryRun | ApiError;
   details: ComponentChildren;
+  /** Text of the button that applies the change. */
+  confirmation: string;
+  /** True if the user can accept these kinds of risks for the rest of a series. */
   isSeries: boolean;
   answer: (answer: 'yes' | 'all' | 'no') => void;
 }
@@ -50,7 +70,7 @@ export const isInconclusive = ({ status }: ApiError) => status === 0 || status =
 /** Like `call`, but asks before a risky change, and again if its effects have changed. */
 export async function callReviewed<T>(request: string, options: ChangeOptions<T>): Promise<T> {
   const signal = changeSignal();
-  let ifEffects = options.shown?.fingerprint ?? (await review(request, options));
+  let ifEffects = await review(request, options);
   for (;;) {
     try {
       return await callAndFollow<T>(request, { ...options, ifEffects });
@@ -66,21 +86,38 @@ export async function callReviewed<T>(request: string, options: ChangeOptions<T>
 
 /** Asks if the change is risky. A preview that fails must not prevent it: it may be an urgent revocation. */
 async function review<T>(request: string, options: ChangeOptions<T>) {
-  if (WITHOUT_DRY_RUN.test(request) || options.series?.isAccepted) return undefined;
+  const { shown, series } = options;
+  if (shown) return lockoutOf(shown) ? ask('Apply this change?', shown, options) : shown.fingerprint;
+  if (WITHOUT_DRY_RUN.test(request)) return undefined;
   const signal = changeSignal();
   const preview = await dryRun<T>(request, options).catch(asError);
   signal.throwIfAborted();
   // The real request reports a refusal.
-  if (preview instanceof ApiError)
-    return isInconclusive(preview) ? ask('The effects are unknown', preview, options) : undefined;
-  return preview.effects.risks.length > 0 ? ask('Apply this change?', preview, options) : undefined;
+  if (preview instanceof ApiError && !isInconclusive(preview)) return undefined;
+  if (kindsOf(preview).every((kind) => series?.accepted.has(kind))) return undefined;
+  return ask(preview instanceof ApiError ? 'The effects are unknown' : 'Apply this change?', preview, options);
 }
+
+/** Returns the kinds of the risks. Effects that are unknown are a kind of their own. */
+const kindsOf = (preview: DryRun | ApiError) =>
+  preview instanceof ApiError ? ['unknown'] : preview.effects.risks.map((risk) => risk.code);
+
+const lockoutOf = (preview: DryRun | ApiError) => LOCKOUTS.find(({ code }) => kindsOf(preview).includes(code));
 
 /** Returns the fingerprint of the effects that the user has confirmed, and throws if the user declines. */
 async function ask<T>(title: string, preview: DryRun<T> | ApiError, { describe, series }: ChangeOptions<T>) {
   const known = preview instanceof ApiError ? undefined : preview;
+  const lockout = lockoutOf(preview);
+  if (lockout?.code === 'own_access' && series?.hasMore) throw new Postponed();
   const answer = await new Promise((resolve) => {
-    question = { title, preview, details: known && describe?.(known), isSeries: !!series, answer: resolve };
+    question = {
+      title: lockout?.title ?? title,
+      confirmation: lockout?.confirmation ?? 'Apply',
+      preview,
+      details: known && describe?.(known),
+      isSeries: !!series?.hasMore && !lockout,
+      answer: resolve,
+    };
     redraw();
   });
   question = undefined;
@@ -89,6 +126,6 @@ async function ask<T>(title: string, preview: DryRun<T> | ApiError, { describe, 
     cancelChanges();
     throw new ApiError('the change was not applied');
   }
-  if (series) series.isAccepted = answer === 'all';
+  if (answer === 'all' && !lockout) for (const kind of kindsOf(preview)) series?.accepted.add(kind);
   return known?.fingerprint;
 }

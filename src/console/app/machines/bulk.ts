@@ -1,7 +1,7 @@
 // One request for each of many machines.
 
 import { ApiError, asError, changeSignal } from '../api';
-import { callReviewed } from '../dry_run';
+import { Postponed, callReviewed } from '../dry_run';
 import { type Values, showWarnings } from '../form';
 import { reload } from '../live';
 import { some } from '../text';
@@ -10,7 +10,7 @@ import { some } from '../text';
 type Named = { id: string; givenName: string };
 
 /** Method with path, and body. */
-type Request = [string, object?];
+export type Request = [string, object?];
 
 export const listed = (machines: Named[]) =>
   some(
@@ -20,11 +20,12 @@ export const listed = (machines: Named[]) =>
 
 /**
  * Returns an action that sends a request for each machine. If it is repeated, it skips those that are done.
+ * A machine without a request needs no change. A request that locks out the caller is sent last.
  * With `warningsTitle`, it then shows the warnings of the responses.
  */
 export function forEach<T extends Named>(
   machines: T[],
-  request: (machine: T, values: Values) => Request | Promise<Request>,
+  request: (machine: T, values: Values) => Request | undefined | Promise<Request | undefined>,
   warningsTitle?: string,
 ) {
   const done = new Set<string>();
@@ -32,20 +33,24 @@ export function forEach<T extends Named>(
   return async (values: Values) => {
     const failures: [T, ApiError][] = [];
     const signal = changeSignal();
-    const series = machines.length > 1 ? { isAccepted: false } : undefined;
+    const accepted = new Set<string>();
+    const queue = [...machines];
     // One at a time, so that each preview includes the earlier changes.
-    for (const machine of machines) {
+    for (const [index, machine] of queue.entries()) {
       const key = JSON.stringify([machine.id, values]);
       if (done.has(key)) continue;
+      // A postponed request is behind the end of the first round, and is not postponed again.
+      const series = { accepted, hasMore: index < machines.length && index < queue.length - 1 };
       try {
         signal.throwIfAborted();
-        const [line, body] = await request(machine, values);
+        const [line, body] = (await request(machine, values)) ?? [];
         signal.throwIfAborted();
-        const response = await callReviewed<{ warnings?: string[] }>(line, { body, series });
+        const response = line ? await callReviewed<{ warnings?: string[] }>(line, { body, series }) : undefined;
         for (const warning of response?.warnings ?? []) warnings.add(warning);
         done.add(key);
       } catch (error) {
-        failures.push([machine, asError(error)]);
+        if (error instanceof Postponed) queue.push(machine);
+        else failures.push([machine, asError(error)]);
       }
     }
     reload();
