@@ -1,4 +1,4 @@
-// Frame around every page: navigation, search, health, and the state of the connection.
+// Frame around every page: navigation, search and health.
 
 import { BookOpen, LogOut, Menu as Bars, Search } from 'lucide-preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
@@ -6,15 +6,15 @@ import { decisionCount } from './access/requests';
 import { Health } from './cluster/health';
 import { EnforcementNotice } from './enforcement_notice';
 import { can, live } from './live';
-import { PAGES, PERSON, type PageEntry, findPage, isReadable } from './pages';
+import { BlockedAccount, ClosedTailnet, HiddenActions, Unreadable, blockedUser } from './obstacles';
+import { PAGES, type PageEntry, findPage, isReadable } from './pages';
 import { waitingCount } from './pages/logins';
 import { routerCount } from './pages/routes';
-import { Switcher } from './pages/tailnets';
 import { link, route } from './route';
-import { mainConsole } from './settings';
 import { signOut } from './sign_in';
-import { duration } from './text';
-import { Button, Icon, Logo, Message, Notice, Page } from './ui';
+import { Switcher } from './switcher';
+import { Button, Icon, Logo, Page } from './ui';
+import { userName } from './users/name';
 
 /** Numbers of things that wait for the session, by the page. */
 const COUNTERS: Record<string, () => number> = { access: decisionCount, logins: waitingCount, routes: routerCount };
@@ -44,6 +44,9 @@ export function Frame() {
   return (
     <div class={isMenuOpen ? 'frame with-menu' : 'frame'}>
       <header>
+        <a class="skip button" href="#content" onClick={skipToContent}>
+          Skip to content
+        </a>
         <a class="brand" href="#/">
           <Logo />
           <span>Hydrascale</span>
@@ -75,6 +78,12 @@ export function Frame() {
       <Main />
     </div>
   );
+}
+
+/** The fragment holds the route, so the browser must not follow the link. */
+function skipToContent(event: Event) {
+  event.preventDefault();
+  document.querySelector('main')?.focus();
 }
 
 /** Opens the list of machines with a filter. */
@@ -124,7 +133,7 @@ function Navigation({ onNavigate }: { onNavigate: () => void }) {
       <Switcher />
       {parts.map(([heading, pages]) => pages.length > 0 && [<p>{heading}</p>, pages.map(entry)])}
       <div class="account">
-        <span>{user ? `${user.name} (${role})` : actor}</span>
+        <span>{user ? `${userName(user)} (${role})` : actor}</span>
         <Button kind="ghost" icon={LogOut} onClick={signOut}>
           Sign out
         </Button>
@@ -139,39 +148,21 @@ function Main() {
   // A session that may not read the machines starts at another page.
   const first = location.hash.length <= 2 && !isReadable(entry!) && Object.values(PAGES).flat().find(isReadable);
   useLayoutEffect(() => void (first && first !== entry && location.replace(`#/${first.path}`)), [first]);
+  const blocked = blockedUser();
   return (
-    <main key={`${page}/${id}`} tabindex={-1}>
-      <EnforcementNotice />
-      {!entry && <Page title="Page not found" summary="Choose a page from the navigation." />}
-      {entry && isReadable(entry) && <entry.Content />}
-      {entry && !isReadable(entry) && (
-        <Page title={entry.title}>
-          <Notice tone="warn">
-            {entry.scopes[0] === PERSON
-              ? 'To use this page, sign in with single sign-on. If you already have, ask an administrator to turn on the member page.'
-              : `This page requires the ${entry.scopes[0]}:read permission. Ask an administrator for it.`}
-          </Notice>
-        </Page>
-      )}
+    <main key={`${page}/${id}`} id="content" tabindex={-1}>
+      {blocked ? <BlockedAccount user={blocked} /> : <Content entry={entry} />}
     </main>
   );
 }
 
-export function Outage() {
-  if (!live.outage) return null;
-  const [age, other] = [performance.now() - live.confirmedAt, mainConsole()];
-  const isCurrent = live.outage.replicas && route().page === 'cluster';
-  return (
-    <div class="outage" role="alert">
-      <strong>{live.outage.status === 503 ? 'The replica has no quorum.' : 'The replica is not responding.'}</strong>{' '}
-      {age >= 0 && !isCurrent && <span aria-live="off">The console was last updated {duration(age)} ago. </span>}
-      {other ? <a href={other + location.hash}>Continue on another replica.</a> : 'Trying other replicas.'}{' '}
-      {can('cluster:read') && route().page !== 'cluster' && <a href="#/cluster">View the cluster status.</a>}{' '}
-      <small>
-        <Message
-          text={`Reason: ${live.outage.message}. For details, run \`hydrascale cluster status\` on a replica.`}
-        />
-      </small>
-    </div>
-  );
-}
+const Content = ({ entry }: { entry?: PageEntry }) => (
+  <>
+    <ClosedTailnet />
+    <EnforcementNotice />
+    {!entry && <Page title="Page not found" summary="Choose a page from the navigation." />}
+    {entry && !isReadable(entry) && <Unreadable entry={entry} />}
+    {entry && isReadable(entry) && <entry.Content />}
+    {entry && isReadable(entry) && <HiddenActions entry={entry} />}
+  </>
+);

@@ -6,6 +6,7 @@ import { type ApiError, type Options, asError, confirmIndex, noteChange, send, s
 import { setClock } from './clock';
 import { type ChangeOptions, callReviewed } from './dry_run';
 import { forgetAll, recall, remember } from './last_known';
+import { includesScope } from './link_command';
 import { redraw } from './redraw';
 import type { Session } from './types';
 
@@ -17,6 +18,8 @@ const PAUSE_FACTOR = 10;
 const PAUSE_MAX_MS = 30_000;
 /** Time for which a response is kept while no page shows it. */
 const KEEP_MS = 600_000;
+/** Statuses with which the server refuses a session: its key is invalid, has no rights here, or the tailnet is gone. */
+const REFUSALS = [401, 403, 404];
 export const CLUSTER_STATUS = '/v1/cluster/status';
 
 export interface Resource<T> {
@@ -39,8 +42,8 @@ export const live = {
   session: undefined as Session | undefined,
   /** Error of the last probe. */
   outage: undefined as ApiError | undefined,
-  /** Reason why the server has ended the session. */
-  refusal: '',
+  /** Reason why the server has refused the session. No probe follows until the next sign-in. */
+  refusal: undefined as ApiError | undefined,
   /** Time at which the oldest data of the page was last known to be current. */
   confirmedAt: Infinity,
 };
@@ -98,12 +101,9 @@ export function reload() {
 
 /** Returns true if the session has a scope, such as `dns` or `dns:read`. */
 export function can(scope: string) {
-  const area = scope.replace(/:read$/, '');
   // An additional tailnet has no routes about the cluster.
-  if (area === 'cluster' && live.session?.tailnet) return false;
-  const areas = ['cluster:secrets', 'tailnets'].includes(area) ? [area, 'cluster:secrets'] : [area, 'all'];
-  const enough = area === scope ? areas : areas.flatMap((one) => [one, `${one}:read`]);
-  return enough.some((one) => live.session?.permissions.includes(one));
+  if (scope.startsWith('cluster') && live.session?.tailnet) return false;
+  return includesScope(live.session?.permissions ?? [], scope);
 }
 
 /** Returns true if the session's key is limited to users or tags. Most routes refuse such a key. */
@@ -111,9 +111,12 @@ export const isLimited = () => !!live.session?.limitedTo;
 
 export const canEditPolicy = () => can('policy_file') && !live.session?.policyIsFile;
 
-export function startProbes() {
+/** `onRound` runs each second while the page is visible, and is told whether the log has changed. */
+export function startProbes(onRound: (hasChanged: boolean) => void) {
   const repeat = async () => {
+    const before = generation;
     if (storedKey() && !live.refusal && (!document.hidden || !live.session)) await probe();
+    if (!document.hidden) onRound(generation !== before);
     entries.forEach((entry, path) => performance.now() - entry.shownAt > KEEP_MS && entries.delete(path));
     setTimeout(repeat, PROBE_INTERVAL_MS);
   };
@@ -124,21 +127,22 @@ export async function probe() {
   const [at, key] = [performance.now(), storedKey()];
   try {
     const response = await send('GET /v1/session', { timeoutMs: PROBE_TIMEOUT_MS });
-    const [session, index] = [await response.json(), response.headers.get('X-Raft-Applied-Index') ?? ''];
-    if (session.actor !== live.session?.actor || session.permissions.join() !== live.session?.permissions.join())
-      entries.clear();
+    const session = withUsableRights(await response.json());
+    const index = response.headers.get('X-Raft-Applied-Index') ?? '';
+    // Refusals are not repeated, so they must not outlast their cause.
+    if (!live.session || rightsOf(session) !== rightsOf(live.session)) entries.clear();
     if (index !== probed.index) generation += 1;
     probed = { index, at };
     confirmIndex(index, at);
-    Object.assign(live, { session, outage: undefined, refusal: '' });
+    Object.assign(live, { session, outage: undefined, refusal: undefined });
     remember('session', key, session);
     setClock(session.time);
   } catch (thrown) {
     // A new sign-in has replaced the key meanwhile.
     if (key !== storedKey()) return;
     const error = asError(thrown);
-    if (error.status === 401) {
-      Object.assign(live, { session: undefined, outage: undefined, refusal: error.message });
+    if (REFUSALS.includes(error.status)) {
+      Object.assign(live, { session: undefined, outage: undefined, refusal: error });
       forgetAll();
     } else {
       live.outage = error;
@@ -146,6 +150,15 @@ export async function probe() {
     }
   }
   redraw();
+}
+
+const rightsOf = ({ actor, permissions, isPerson }: Session) => [actor, isPerson, ...permissions].join();
+
+/** Leaves only the rights to read in a suspended or deleted tailnet, so that no page offers a change. */
+function withUsableRights(session: Session): Session {
+  if (!session.tailnetState) return session;
+  const permissions = session.permissions.map((scope) => scope.replace(/(:read)?$/, ':read'));
+  return { ...session, permissions, grantableRoles: [], isPerson: false };
 }
 
 /** Restores the session and the cluster status after a reload during an outage. */

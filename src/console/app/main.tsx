@@ -11,11 +11,13 @@ import { storedKey } from './api';
 import { NoQuorum } from './cluster/no_quorum';
 import { OpenQuestion } from './effects';
 import { OpenDialog, closeDialog } from './form';
-import { Frame, Outage } from './frame';
+import { Frame } from './frame';
 import { live, startProbes } from './live';
+import { blockedUser } from './obstacles';
+import { Outage } from './outage';
 import { redraw, useRedraw } from './redraw';
 import { route } from './route';
-import { loadSettings } from './settings';
+import { areSettingsOld, loadSettings, refreshSettings } from './settings';
 import { SignIn, SigningIn, adoptSignIn, finishSignIn } from './sign_in';
 import { joinTabs } from './tabs';
 
@@ -26,6 +28,9 @@ function App() {
   live.confirmedAt = Infinity;
   // A dialog can show a secret, which the next session must not see.
   useLayoutEffect(() => void (isSignedIn() || closeDialog()), [isSignedIn()]);
+  // Another session can take the rights away that an open form needs.
+  const isBlocked = !!(blockedUser() || live.session?.tailnetState);
+  useLayoutEffect(() => void (isBlocked && closeDialog()), [isBlocked]);
   if (!isSignedIn()) return <SignIn />;
   // The outage is last, because it needs the age of the page's data.
   return (
@@ -67,8 +72,10 @@ async function start() {
     await finishSignIn();
   }
   followLocation();
-  startProbes();
+  let hasSettings = false;
+  startProbes((hasChanged) => hasSettings && (hasChanged || areSettingsOld()) && refreshSettings());
   await settings;
+  hasSettings = true;
   render(<App />, root);
 }
 

@@ -90,6 +90,5 @@ export const findPage = (path: string) =>
     .flat()
     .find((candidate) => candidate.path === path);
 
-export const isReadable = ({ path, scopes }: PageEntry) =>
-  (path !== 'tailnets' || !!live.session?.seesTailnets) &&
+export const isReadable = ({ scopes }: PageEntry) =>
   scopes.some((scope) => (scope === PERSON ? live.session?.isPerson : can(`${scope}:read`)));

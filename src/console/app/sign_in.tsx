@@ -4,12 +4,13 @@ import { ApiError, OWNS_KEY, WAS_SIGNED_IN, asError, call, storeKey, storedKey }
 import type { CreateSessionResponse } from './openapi';
 import { redraw } from './redraw';
 import { Form, openDialog } from './form';
+import { linkCommand } from './link_command';
 import { live, probe } from './live';
 import { Readiness } from './readiness';
-import { parameter } from './route';
+import { parameter, tailnetOfPage } from './route';
 import { mainConsole, server } from './settings';
 import { announceSignIn, announceSignOut } from './tabs';
-import { Logo, Message, Notice } from './ui';
+import { Code, Logo, Message, Notice } from './ui';
 
 const LOGIN = 'hydrascale.login';
 
@@ -21,11 +22,7 @@ export const SignIn = () => (
     <Logo />
     <h1>Sign in to Hydrascale</h1>
     <Readiness />
-    {live.refusal && (
-      <Notice tone="bad">
-        <Message text={live.refusal} />
-      </Notice>
-    )}
+    {live.refusal && <Refusal error={live.refusal} />}
     {offeredKey && (
       <>
         <p>You opened a sign-in link. Use it only if you know who created it.</p>
@@ -49,6 +46,29 @@ export const SignIn = () => (
   </main>
 );
 
+function Refusal({ error: { status, message } }: { error: ApiError }) {
+  const tailnet = tailnetOfPage();
+  const isStranger = status === 403 && tailnet;
+  return (
+    <>
+      <Notice tone="bad">
+        {isStranger ? `Your session has no rights in the tailnet ${tailnet}.` : <Message text={message} />}
+      </Notice>
+      {isStranger && (
+        <>
+          <p>Sign in to this tailnet below, or run this command on a replica and open the link that it prints:</p>
+          <Code text={linkCommand(['all'], tailnet)} />
+        </>
+      )}
+      {tailnet && storedKey() && (
+        <p>
+          <a href="/console">Return to your own tailnet</a>
+        </p>
+      )}
+    </>
+  );
+}
+
 /** Shown while `finishSignIn` waits for the server. */
 export const SigningIn = () => (
   <main class="sign-in">
@@ -67,7 +87,7 @@ async function signInWith(key: string) {
   await probe();
 }
 
-async function startSso() {
+export async function startSso() {
   const { verifier, url } = await post('console/login', {});
   sessionStorage.setItem(LOGIN, JSON.stringify({ verifier, hash: location.hash }));
   location.assign(url);
@@ -82,8 +102,11 @@ async function finishLink() {
   if (storedKey()) await probe();
   // Anyone can send such a link, and later changes would be made in the name of its key. A tab without a key also asks,
   // because a browser can freeze the tabs that are signed in.
-  if (!storedKey() && localStorage.getItem(WAS_SIGNED_IN)) return void (offeredKey = key);
-  if (!storedKey() || live.refusal) return redeemLink(key).catch((error) => (live.refusal = asError(error).message));
+  const isValidElsewhere = storedKey()
+    ? live.refusal && live.refusal.status !== 401
+    : localStorage.getItem(WAS_SIGNED_IN);
+  if (isValidElsewhere) return void (offeredKey = key);
+  if (!storedKey() || live.refusal) return redeemLink(key).catch((error) => (live.refusal = asError(error)));
   offerReplacement(key);
 }
 
@@ -117,7 +140,8 @@ async function redeemLink(key: string) {
       : error;
   });
   offeredKey = undefined;
-  const replaced = storedKey();
+  // A key that this tailnet refuses can still work in other tabs.
+  const replaced = live.refusal ? undefined : storedKey();
   if (ownsKey() && !live.refusal) await call('DELETE /v1/session');
   storeKey(apiKey, true);
   announceSignIn(replaced);
@@ -135,7 +159,7 @@ async function finishSso() {
     storeKey(token.access_token, true);
     announceSignIn();
   } catch (error) {
-    if (!storedKey()) live.refusal = asError(error).message;
+    if (!storedKey()) live.refusal = asError(error);
   }
   redraw();
 }

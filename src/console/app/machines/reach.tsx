@@ -30,7 +30,9 @@ export function Reach({ machine, all }: { machine: Machine; all: Machine[] }) {
   ];
   async function ask({ dst }: Values) {
     setResult(undefined);
-    setResult(await call(`GET /v1/policy/explain?${new URLSearchParams({ src: `id:${machine.id}`, dst: dst.trim() })}`));
+    setResult(
+      await call(`GET /v1/policy/explain?${new URLSearchParams({ src: `id:${machine.id}`, dst: dst.trim() })}`),
+    );
   }
   return (
     <Section title="Can it reach…?">

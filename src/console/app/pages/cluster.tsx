@@ -40,11 +40,6 @@ export function Cluster() {
   return (
     <Page title="Cluster" actions={actions}>
       <Loaded from={resource} show={show} />
-      {can('cluster') && !can('cluster:secrets') && resource.data && (
-        <p class="quiet">
-          <Message text="Adding a replica or downloading a backup exposes cluster secrets, so no role allows it. To do either, sign in with a key from `hydrascale apikeys create --scope all,cluster:secrets`." />
-        </p>
-      )}
     </Page>
   );
 }

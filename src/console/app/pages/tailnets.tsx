@@ -1,39 +1,16 @@
-// The tailnets of the cluster, and the choice of the one that the console shows.
+// The tailnets of the cluster.
 
-import './tailnets.css';
 import { Gauge, Pause, Play, Plus, Trash2 } from 'lucide-preact';
 import { ApiError, path } from '../api';
 import { DialogButton, type Values, dialogItem } from '../form';
-import { can, change, live, read } from '../live';
+import { can, change, read } from '../live';
 import { Menu } from '../menu';
-import type { ListReservedTailnetNamesResponse, ListTailnetsResponse, ReservedTailnetName, Tailnet } from '../openapi';
+import type { ListReservedTailnetNamesResponse, ReservedTailnetName, Tailnet } from '../openapi';
 import { parameter, setParameters } from '../route';
+import { FIRST, consoleOf, readTailnets } from '../switcher';
 import { Table } from '../table';
 import { grouped } from '../text';
 import { Loaded, Page, Search, Status, Time } from '../ui';
-
-const FIRST = 'default';
-
-/** The list is at the plain URL, also for the console of an additional tailnet. */
-const readTailnets = () => read<ListTailnetsResponse>('/../../../api/v1/tailnet');
-
-const consoleOf = (name: string) => (name === FIRST ? '/console' : `/t/${name}/console`);
-
-/** Shows the name of the tailnet once there are several, and lets an operator open another. */
-export function Switcher() {
-  const { tailnet, seesTailnets } = live.session!;
-  if (!seesTailnets) return tailnet ? <strong class="switcher">{tailnet}</strong> : null;
-  const current = tailnet ?? FIRST;
-  const names = readTailnets().data?.tailnets.map((listed) => listed.name) ?? [current];
-  const onChange = (event: Event) => location.assign(consoleOf((event.target as HTMLSelectElement).value));
-  return (
-    <select class="switcher" aria-label="Tailnet" value={current} onChange={onChange}>
-      {names.map((name) => (
-        <option key={name}>{name}</option>
-      ))}
-    </select>
-  );
-}
 
 export function Tailnets() {
   const create = can('tailnets') && (

@@ -2,15 +2,16 @@
 
 import { type DialogProps, type Field, Form, type Values, closeDialog, openDialog, showWarnings } from '../form';
 import { can, change } from '../live';
+import { MissingScope } from '../missing_scope';
 import type { OidcTestReport, TestOidcProviderResponse } from '../openapi';
-import { redraw } from '../redraw';
-import { loadSettings, server } from '../settings';
+import { refreshSettings, server } from '../settings';
 import { Button, Code } from '../ui';
 import { type Settings, fromForm, toForm } from './sso_form';
 import { Test } from './sso_test';
 
 const TITLE = 'Set up single sign-on';
-const COMMAND = 'sudo hydrascale oidc set --issuer URL --client-id ID --allowed-domain DOMAIN';
+/** The provider can be tested only with both. */
+const SCOPES = ['cluster:secrets', 'users:read'];
 const FIELDS: Field[] = [
   { name: 'issuer', label: 'Issuer', hint: 'For example, https://accounts.google.com.' },
   { name: 'client_id', label: 'Client ID' },
@@ -42,6 +43,8 @@ const FIELDS: Field[] = [
 
 /** `revision` is that of `stored`. `typed` has the values of an attempt that has failed. */
 export function setUpProvider(stored: Settings = {}, revision = '', typed: Values = toForm(stored)): DialogProps {
+  if (!SCOPES.every(can))
+    return { title: TITLE, content: <MissingScope what="Setting up single sign-on" scopes={SCOPES} /> };
   const content = (
     <>
       <p>
@@ -54,12 +57,6 @@ export function setUpProvider(stored: Settings = {}, revision = '', typed: Value
       <Code text={`${server.url}/oidc/callback`} what="the redirect URL" />
     </>
   );
-  if (!can('cluster:secrets')) {
-    const remedy = (
-      <p>This session does not have the cluster:secrets scope. Sign in as an owner, or run this on a replica:</p>
-    );
-    return { title: TITLE, content: [content, remedy, <Code text={COMMAND} />] };
-  }
   async function action(values: Values) {
     const body = { settings: fromForm(stored, values), clientSecret: values.clientSecret, allowAll: !!values.allowAll };
     const test = await change<TestOidcProviderResponse>('POST /v1/oidc/provider/test', body);
@@ -85,7 +82,7 @@ function TurnOn({ test, report, replaces }: TurnOnProps) {
   const fields: Field[] = test.needsOwner ? [{ name: 'makeOwner', label, type: 'checkbox' }] : [];
   async function action({ makeOwner }: Values) {
     await change('POST /v1/oidc/provider', { testId: test.id, owner: makeOwner ? report.providerId : '', replaces });
-    server.hasSso = true;
+    await refreshSettings();
     closeDialog();
     if (test.isOverridden) showWarnings(TITLE, ['The provider in the configuration file applies until you remove it.']);
   }
@@ -96,5 +93,5 @@ export const removeProvider = (): DialogProps => ({
   title: 'Remove the identity provider',
   content: <p>Its users can no longer log in, in any tailnet. Their nodes stay connected.</p>,
   isDestructive: true,
-  action: () => change('DELETE /v1/oidc/provider').then(loadSettings).then(redraw),
+  action: () => change('DELETE /v1/oidc/provider').then(refreshSettings),
 });
