@@ -5,7 +5,9 @@ import type { GetPolicyResponse, ListPolicyVersionsResponse } from '../openapi';
 import { redraw } from '../redraw';
 import { withLineFeeds } from './hujson';
 
-const DRAFT = 'hydrascale.draft';
+const DRAFTS = 'hydrascale.draft';
+/** The consoles of all tailnets share the storage of a tab. */
+const DRAFT = DRAFTS + location.pathname;
 
 /** Text of a version, with its ETag. */
 export interface Stored {
@@ -45,9 +47,16 @@ export let draft: { text: string; base: Stored } | null = JSON.parse(sessionStor
 
 export function setDraft(next: typeof draft) {
   draft = next;
-  sessionStorage.setItem(DRAFT, JSON.stringify(next));
+  if (next) sessionStorage.setItem(DRAFT, JSON.stringify(next));
+  else sessionStorage.removeItem(DRAFT);
   redraw();
 }
+
+/** Returns true if this tab has a draft for any tailnet. */
+export const hasDraft = () => Object.keys(sessionStorage).some((key) => key.startsWith(DRAFTS));
+
+// The storage ends with the tab.
+addEventListener('beforeunload', (event) => hasDraft() && event.preventDefault());
 
 /** Returns the policy in force, which is `NO_POLICY` before the first one is saved. */
 export function readPolicy(): Resource<Stored> {
