@@ -1,9 +1,10 @@
-// Forms and dialogs. The browser keeps what was typed; an error appears at the field that the server names.
+// Forms and dialogs. The browser keeps what was typed; an error appears at its field.
 
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { type ApiError, asError, cancelChanges } from './api';
+import { asError, cancelChanges } from './api';
 import { question } from './dry_run';
+import { fieldOf, inWordsOf, problemOf } from './input';
 import type { Resource } from './live';
 import type { MenuItem } from './menu';
 import { redraw, useRedraw } from './redraw';
@@ -26,18 +27,28 @@ export interface Field {
   value?: string | boolean;
   hint?: string;
   isOptional?: boolean;
+  /** Limits of a number, which is always a whole one. */
+  min?: number;
+  max?: number;
+  /** Returns what is wrong with a text that is not blank. */
+  check?: (text: string) => string | false | undefined;
 }
 
 export type Picker = (chosen: string[], choose: (words: string[]) => void) => ComponentChildren;
 
-/** Values by name; the value of a checkbox is present if it is checked. */
+/** Values by name, without white space at their ends. The value of a checkbox is present if it is checked. */
 export type Values = Record<string, string>;
 
 interface FormProps {
   fields?: Field[];
   submit: string;
   isDestructive?: boolean;
-  action: (values: Values) => Promise<unknown>;
+  /** True if the fields show current values. The action then runs only if the user has changed one. */
+  isEdit?: boolean;
+  /** `edited` has the names of the fields that the user has changed. */
+  action: (values: Values, edited: Set<string>) => Promise<unknown>;
+  /** Tells what the action would do, while the input has no error that the form can see. */
+  preview?: (values: Values, edited: Set<string>) => ComponentChildren;
   /** Further buttons. */
   children?: ComponentChildren;
 }
@@ -54,35 +65,73 @@ export interface DialogProps extends Partial<FormProps> {
 let lastId = 0;
 let dialog: (DialogProps & { id: number }) | undefined;
 
-export function Form({ fields = [], submit, isDestructive, action, children }: FormProps) {
-  const [error, setError] = useState<ApiError | undefined>(undefined);
+export function Form(props: FormProps & { onDone?: () => void }) {
+  const { fields = [], submit, isDestructive, isEdit, action, preview, onDone, children } = props;
+  const [failure, setFailure] = useState<{ message: string; at?: string } | undefined>(undefined);
   const [isBusy, setBusy] = useState(false);
+  const [shown, setShown] = useState<ComponentChildren>(null);
   const id = useMemo(() => ++lastId, []);
-  const invalid = error && fieldOf(error, fields);
-  useLayoutEffect(() => document.getElementById(`${id}-${invalid?.name}`)?.focus(), [error]);
+  const [form, first] = [useRef<HTMLFormElement>(null), useRef<Values>({})];
+  const controlOf = (name?: string) => document.getElementById(`${id}-${name}`) as HTMLInputElement | null;
+  useLayoutEffect(() => controlOf(failure?.at)?.focus(), [failure]);
+  useLayoutEffect(() => {
+    first.current = valuesOf(form.current!, fields);
+    showPreview();
+  }, []);
+
+  function readInput() {
+    const values = valuesOf(form.current!, fields);
+    const edited = new Set(
+      Object.keys({ ...first.current, ...values }).filter((name) => values[name] !== first.current[name]),
+    );
+    // A stored value that the form would refuse must not prevent the change of another field.
+    const [problem] = fields
+      .filter(({ name }) => !isEdit || edited.has(name))
+      .map((field) => ({
+        at: field.name,
+        message: problemOf(field, values[field.name], controlOf(field.name)?.validity),
+      }))
+      .filter(({ message }) => message);
+    return { values, edited, problem, isUnchanged: isEdit && edited.size === 0 };
+  }
+
+  function showPreview() {
+    if (!preview) return;
+    const { values, edited, problem, isUnchanged } = readInput();
+    setShown(problem || isUnchanged ? null : preview(values, edited));
+  }
 
   async function onSubmit(event: SubmitEvent) {
     event.preventDefault();
     if (isBusy) return;
-    const values = Object.fromEntries(new FormData(event.target as HTMLFormElement)) as Values;
+    const { values, edited, problem, isUnchanged } = readInput();
+    if (problem) return setFailure(problem);
     setBusy(true);
     try {
-      await action(values);
-      setError(undefined);
+      if (!isUnchanged) await action(values, edited);
+      setFailure(undefined);
+      onDone?.();
     } catch (thrown) {
-      setError(asError(thrown));
+      const error = asError(thrown);
+      setFailure({ message: inWordsOf(fields, error.message), at: fieldOf(error, fields, values)?.name });
     }
     setBusy(false);
   }
 
   return (
-    <form onSubmit={onSubmit}>
+    <form ref={form} noValidate onSubmit={onSubmit} onInput={showPreview}>
       {fields.map((field) => (
-        <Input key={field.name} id={`${id}-${field.name}`} field={field} error={field === invalid && error?.message} />
+        <Input
+          key={field.name}
+          id={`${id}-${field.name}`}
+          field={field}
+          error={field.name === failure?.at && failure.message}
+        />
       ))}
-      {error && !invalid && (
+      {shown}
+      {failure && !failure.at && (
         <Notice tone="bad">
-          <Message text={error.message} />
+          <Message text={failure.message} />
         </Notice>
       )}
       <div class="buttons">
@@ -95,12 +144,10 @@ export function Form({ fields = [], submit, isDestructive, action, children }: F
   );
 }
 
-/** Returns the field that the server names, or the only text of a form that it refuses. */
-function fieldOf({ location, status }: ApiError, fields: Field[]) {
-  const name = location.replace(/^(body|path|query)\./, '').split(/[.[]/)[0];
-  const isAboutInput = [400, 401, 409].includes(status);
-  const texts = fields.filter((field) => field.type !== 'checkbox' && !field.isOptional);
-  return fields.find((field) => field.name === name) ?? (isAboutInput && texts.length === 1 ? texts[0] : undefined);
+function valuesOf(form: HTMLFormElement, fields: Field[]): Values {
+  const isSecret = (name: string) => fields.some((field) => field.name === name && field.type === 'password');
+  const entries = [...new FormData(form)] as [string, string][];
+  return Object.fromEntries(entries.map(([name, text]) => [name, isSecret(name) ? text : text.trim()]));
 }
 
 function Input({ id, field, error }: { id: string; field: Field; error?: string | false }) {
@@ -120,6 +167,8 @@ function Input({ id, field, error }: { id: string; field: Field; error?: string 
     if (field.control) return field.control(common);
     if (type === 'checkbox') return <input {...common} type={type} defaultChecked={!!value} />;
     if (type === 'textarea') return <textarea {...text} rows={3} />;
+    // A browser's own number field drops the characters that it does not accept, and changes with the mouse wheel.
+    if (type === 'number') return <input {...text} inputmode="numeric" autocomplete="off" />;
     if (!options)
       return <input {...text} type={type as 'text'} list={suggestions && `${id}-list`} autocomplete="off" />;
     return (
@@ -159,7 +208,11 @@ function Picked({ id, picker }: { id: string; picker: Picker }) {
     setText(input().value);
     input().addEventListener('input', () => setText(input().value));
   }, []);
-  return <>{picker(words(text), (chosen) => setText((input().value = chosen.join(', '))))}</>;
+  function choose(chosen: string[]) {
+    input().value = chosen.join(', ');
+    input().dispatchEvent(new Event('input', { bubbles: true }));
+  }
+  return <>{picker(words(text), choose)}</>;
 }
 
 /** Opens a dialog. It closes when its action succeeds, unless the action has opened another one. */
@@ -226,10 +279,9 @@ function Dialog({ id, title, content, isWide, readFields, action, submit, ...for
   useLayoutEffect(() => element.current?.showModal(), []);
   const close = () => dialog?.id === id && closeDialog();
   const isRunning = useRef(false);
-  async function run(values: Values) {
+  async function run(values: Values, edited: Set<string>) {
     isRunning.current = true;
-    await action!(values).finally(() => (isRunning.current = false));
-    close();
+    await action!(values, edited).finally(() => (isRunning.current = false));
   }
   const cancel = () => (isRunning.current && dialog?.id === id ? cancelAction() : close());
   const fields = readFields?.() ?? { data: form.fields ?? [] };
@@ -239,7 +291,7 @@ function Dialog({ id, title, content, isWide, readFields, action, submit, ...for
       {content}
       <Loaded from={fields} show={() => null} />
       {action && fields.data ? (
-        <Form {...form} fields={fields.data} submit={submit ?? title} action={run}>
+        <Form {...form} fields={fields.data} submit={submit ?? title} action={run} onDone={close}>
           <Button onClick={cancel}>Cancel</Button>
         </Form>
       ) : (

@@ -18,6 +18,7 @@ export const compareNames = new Intl.Collator('en', { numeric: true }).compare;
 
 export const count = (number: number, noun: string) => `${grouped(number)} ${noun}${number === 1 ? '' : 's'}`;
 
+/** Rounds a distance in time to its largest unit. */
 export function duration(ms: number) {
   const [unit, size] = UNITS.find(([, size]) => ms >= size) ?? UNITS[UNITS.length - 1];
   return count(Math.round(ms / size), unit);
@@ -30,6 +31,13 @@ export const some = (items: string[], max: number) =>
 /** Splits a list at commas and white space. */
 export const words = (text: string) => text.split(/[\s,]+/).filter(Boolean);
 
+/** Splits a list of names that can contain spaces, such as the groups of an identity provider. */
+export const items = (text: string) =>
+  text
+    .split(/\s*[,\n]\s*/)
+    .map((item) => item.trim())
+    .filter(Boolean);
+
 export const hasPassed = (time: string | null, at = now()) => time !== null && Date.parse(time) <= at;
 
 export const inDays = (days: string) => new Date(now() + Number(days) * 86_400_000).toISOString();
@@ -41,16 +49,53 @@ export const shellWord = (text: string) =>
 /** Marks the characters that reorder text or break a line, with which a comment could disguise a rule. */
 export const withoutControls = (text: string) => text.replace(/[\p{Bidi_Control}\u2028\u2029]/gu, '\ufffd');
 
-const SHORT_UNITS = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000 };
+const DAY_MS = 86_400_000;
+const SHORT_UNITS = { y: 365 * DAY_MS, w: 7 * DAY_MS, d: DAY_MS, h: 3_600_000, m: 60_000, s: 1000 };
 
 /** Returns the milliseconds of a text such as `1h30m`, as the command line takes it; 0 for another text. */
 export function parseDuration(text: string) {
-  const parts = /^(\d+ ?[dhms] ?)+$/.test(text.trim()) ? [...text.matchAll(/(\d+) ?([dhms])/g)] : [];
+  const parts = /^(\d+ ?[ywdhms] ?)+$/.test(text.trim()) ? [...text.matchAll(/(\d+) ?([ywdhms])/g)] : [];
   return parts.reduce((sum, [, number, unit]) => sum + Number(number) * SHORT_UNITS[unit as 'd'], 0);
 }
 
-/** Returns an exact time in the form that `parseDuration` reads. */
-export function shortDuration(ms: number) {
-  const [unit, size] = Object.entries(SHORT_UNITS).find(([, size]) => ms % size === 0) ?? ['s', 1000];
-  return `${Math.floor(ms / size)}${unit}`;
+/** Splits a time into days, hours, minutes and seconds, without the parts that are 0. */
+function partsOf(ms: number): [number, string][] {
+  const parts = UNITS.slice(1).map(([unit, size], index): [number, string] => [
+    Math.floor((index > 0 ? ms % UNITS[index][1] : ms) / size),
+    unit,
+  ]);
+  return ms < 1000 ? [[0, 'second']] : parts.filter(([number]) => number > 0);
+}
+
+/** Returns a time that somebody has set, such as `1 day 12 hours`. */
+export const exactDuration = (ms: number) =>
+  partsOf(ms)
+    .map(([number, unit]) => count(number, unit))
+    .join(' ');
+
+/** Returns an exact time in the form that `parseDuration` reads, such as `1d12h`. */
+export const shortDuration = (ms: number) =>
+  partsOf(ms)
+    .map(([number, unit]) => number + unit[0])
+    .join('');
+
+/** Returns an amount of memory or disk space, such as `1.5 GiB`. */
+export function size(bytes: number) {
+  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
+  const power = units.findLastIndex((_, power) => power === 0 || bytes >= 1024 ** power);
+  return `${Number((bytes / 1024 ** power).toFixed(1))} ${units[power]}`;
+}
+
+export function rate(bytesPerSecond: number) {
+  const units = ['B/s', 'kB/s', 'MB/s', 'GB/s'];
+  const rounded = Number(Math.round(bytesPerSecond).toPrecision(2));
+  const power = [1e3, 1e6, 1e9].filter((threshold) => rounded >= threshold).length;
+  return `${rounded / 1000 ** power} ${units[power]}`;
+}
+
+/** Returns an identifier of the API as words, such as "Node key expired" for `nodeKeyExpired` or `node_key_expired`. */
+export function titleOf(identifier: string) {
+  const parts = identifier.match(/[A-Z]{2,}(?![a-z])|[A-Z]?[a-z\d]+/g) ?? [];
+  const text = parts.map((part) => (/^[A-Z]{2}/.test(part) ? part : part.toLowerCase())).join(' ');
+  return text.charAt(0).toUpperCase() + text.slice(1);
 }
