@@ -2,14 +2,15 @@
 
 import { Circle, CircleCheck } from 'lucide-preact';
 import type { ComponentChildren } from 'preact';
-import { DialogButton, type Values } from '../form';
-import { can, canEditPolicy, change, live, read } from '../live';
+import { DialogButton } from '../form';
+import { can, canEditPolicy, live, read } from '../live';
 import { redraw } from '../redraw';
 import { server } from '../settings';
 import { setUpProvider } from '../settings/sso_provider';
 import { some } from '../text';
 import type { AuditPage, Machine } from '../types';
 import { Button, Icon } from '../ui';
+import { createUser } from '../users/create';
 import { openAddDevice } from './add';
 import { readHasPolicy, readUserOptions } from './choices';
 
@@ -77,16 +78,11 @@ function ssoStep(): Step {
 
 function userStep(): Step {
   const names = readUserOptions().data?.map(([, name]) => name);
-  const dialog = () => ({
-    title: 'Create the first user',
-    fields: [{ name: 'name', label: 'Name', hint: 'For example, alice.' }],
-    action: ({ name }: Values) => change('POST /v1/user', { name: name.trim() }),
-  });
   return {
     title: 'Create a user',
     text: names?.length ? some(names, 3) : 'Each node belongs to a user or has tags.',
     isDone: names && names.length > 0,
-    action: <DialogButton dialog={dialog}>Create user</DialogButton>,
+    action: <DialogButton dialog={createUser}>Create user</DialogButton>,
   };
 }
 

@@ -3,16 +3,17 @@
 import { Mail, Plus, Users as People } from 'lucide-preact';
 import { useState } from 'preact/hooks';
 import { DialogButton } from '../form';
-import { can } from '../live';
+import { can, live } from '../live';
 import { parameter, route, setParameters } from '../route';
 import { server } from '../settings';
 import { count, words } from '../text';
 import { Button, Empty, Loaded, Page, Search } from '../ui';
 import { DELETED, DeletedLink, DeletedUsers } from '../undo/deleted';
-import { createUser } from '../users/actions';
+import { createUser } from '../users/create';
 import { UserPage } from '../users/details';
 import { inviteWithSso } from '../users/invite';
 import { type Person, readPeople } from '../users/list';
+import { userName } from '../users/name';
 import { ExportUsers, SelectionButtons } from '../users/selection';
 import { UserTable, roleOf, sourceOf, stateOf } from '../users/table';
 
@@ -31,7 +32,7 @@ export function Users() {
 
 function matches(user: Person, query: string) {
   const text = [
-    user.name,
+    userName(user),
     user.displayName,
     user.email,
     roleOf(user),
@@ -48,7 +49,8 @@ function List() {
   const [selected, setSelected] = useState<string[]>([]);
   // An action never applies to a user whom the search hides.
   const chosen = found.filter((person) => selected.includes(person.id));
-  const checkbox = ({ id, name }: Person) => {
+  const checkbox = (person: Person) => {
+    const [id, name] = [person.id, userName(person)];
     const toggle = () =>
       setSelected(selected.includes(id) ? selected.filter((other) => other !== id) : [...selected, id]);
     return <input type="checkbox" aria-label={`Select ${name}`} checked={selected.includes(id)} onChange={toggle} />;
@@ -62,7 +64,7 @@ function List() {
       Create user
     </DialogButton>
   );
-  const invite = server.hasSso && (
+  const invite = server.hasSso && !live.session?.tailnetState && (
     <DialogButton icon={Mail} dialog={inviteWithSso}>
       Invite
     </DialogButton>

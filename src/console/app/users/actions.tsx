@@ -1,6 +1,6 @@
 // Changes of users.
 
-import { Ban, Mail, Pencil, RotateCcw, ShieldCheck, Trash2, UserMinus } from 'lucide-preact';
+import { Ban, Link, Mail, Pencil, RotateCcw, ShieldCheck, Trash2, Unlink, UserMinus } from 'lucide-preact';
 import { ApiError, call, path } from '../api';
 import { type Values, dialogItem, showWarnings } from '../form';
 import { Entities, canSeeCreators } from '../keys/lineage';
@@ -12,7 +12,9 @@ import { route } from '../route';
 import { count } from '../text';
 import type { Machine, User } from '../types';
 import { invite } from './invite';
+import { canLink, cancelLink, linkAccount } from './link';
 import type { Person } from './list';
+import { userName } from './name';
 import { createdBy, offboard } from './offboard';
 
 const ROLES = {
@@ -34,6 +36,8 @@ export function userActions(user: Person) {
     invitation,
     !user.provider && !user.nameIsLocked && dialogItem('Rename', () => rename(user), { icon: Pencil }),
     !user.roleIsManaged && dialogItem('Set role', () => setRole(user), { icon: ShieldCheck }),
+    canLink() && dialogItem('Link account', () => linkAccount(user), { icon: Link }),
+    can('all') && !!user.awaitedIssuer && dialogItem('Cancel pending link', () => cancelLink(user), { icon: Unlink }),
     user.suspendedBy?.includes('admin')
       ? dialogItem('Restore', () => restore(user), { icon: RotateCcw })
       : dialogItem('Suspend', () => suspend(user), { icon: Ban, isDestructive: true }),
@@ -44,16 +48,6 @@ export function userActions(user: Person) {
   ];
 }
 
-export const createUser = () => ({
-  title: 'Create a user',
-  fields: [
-    { name: 'name', label: 'Name', hint: 'The policy refers to the user by this name, or by the email address.' },
-    { name: 'displayName', label: 'Display name', isOptional: true },
-    { name: 'email', label: 'Email', isOptional: true },
-  ],
-  action: (values: Values) => change('POST /v1/user', values),
-});
-
 async function changeUser(request: string) {
   const { warnings } = await change<{ warnings?: string[] }>(request);
   showWarnings('The change has side effects', warnings);
@@ -61,23 +55,25 @@ async function changeUser(request: string) {
 
 const rename = ({ id, name }: User) => ({
   title: `Rename ${name}`,
+  isEdit: true,
   fields: [{ name: 'newName', label: 'Name', value: name }],
-  action: ({ newName }: Values) => changeUser(path`POST /v1/user/${id}/rename/${newName.trim()}`),
+  action: ({ newName }: Values) => changeUser(path`POST /v1/user/${id}/rename/${newName}`),
 });
 
-function setRole({ id, name, role = 'member' }: User) {
+function setRole(user: User) {
   const options = Object.entries(ROLES)
     .filter(([one]) => canGrant(one))
     .map(([one, text]): [string, string] => [one, `${one}: ${text}`]);
   return {
-    title: `Role for ${name}`,
-    fields: [{ name: 'role', label: 'Role', value: role ?? undefined, options }],
-    action: async (values: Values) => offerTakeOver(await change(path`POST /v1/user/${id}/role/${values.role}`)),
+    title: `Role for ${userName(user)}`,
+    isEdit: true,
+    fields: [{ name: 'role', label: 'Role', value: user.role ?? 'member', options }],
+    action: async (values: Values) => offerTakeOver(await change(path`POST /v1/user/${user.id}/role/${values.role}`)),
   };
 }
 
 const suspend = (user: User) => ({
-  title: `Suspend ${user.name}`,
+  title: `Suspend ${userName(user)}`,
   content: <Suspension user={user} />,
   action: async () => offerTakeOver(await change(path`POST /v1/user/${user.id}/suspend`)),
 });
@@ -90,7 +86,7 @@ function Suspension({ user }: { user: User }) {
       <p>
         The user's own nodes stop working until an administrator restores the user. So do the keys, OAuth clients,
         webhooks and join tokens whose secrets the user received. You can take these over in the next step.
-        {user.id === live.session?.user?.id && ' This is your own account, so you will be signed out.'}
+        {user.id === live.session?.user?.id && ' This is your own account, so you will lose your access.'}
       </p>
       <p>Tagged nodes and federated identities keep working. To revoke them, off-board the user.</p>
       <Entities title="Created by this user" entities={created} />
@@ -98,22 +94,23 @@ function Suspension({ user }: { user: User }) {
   );
 }
 
-const restore = ({ id, name, suspendedBy = [] }: User) => ({
-  title: `Restore ${name}`,
+const restore = (user: User) => ({
+  title: `Restore ${userName(user)}`,
   content: (
     <p>
-      {suspendedBy.length > 1
+      {user.suspendedBy!.length > 1
         ? 'The identity provider has also suspended this user. That suspension remains in effect.'
         : "This user's nodes and keys will work again."}
     </p>
   ),
-  action: () => change(path`POST /v1/user/${id}/restore`),
+  action: () => change(path`POST /v1/user/${user.id}/restore`),
 });
 
-function remove({ id, name, activity }: Person) {
+function remove(user: Person) {
+  const { id, activity } = user;
   const number = activity?.deviceCount ?? 0;
   return {
-    title: `Delete ${name}`,
+    title: `Delete ${userName(user)}`,
     content: (
       <p>
         This also deletes this user's keys{number > 0 && ` and ${count(number, 'node')}`}. The keys cannot be restored.

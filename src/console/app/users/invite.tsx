@@ -7,6 +7,7 @@ import type { CreatePreAuthKeyResponse } from '../openapi';
 import { server } from '../settings';
 import type { User } from '../types';
 import { Code } from '../ui';
+import { userName } from './name';
 
 const VALID_DAYS = 7;
 
@@ -17,7 +18,7 @@ export const inviteWithSso = (user?: User) =>
   message('', 'Sign in with your work account on the page that opens.', user);
 
 const inviteWithKey = (user: User) => ({
-  title: `Invite ${user.name}`,
+  title: `Invite ${userName(user)}`,
   submit: 'Create invitation',
   content: (
     <p>
@@ -59,5 +60,5 @@ Help for Windows: ${server.url}/windows`;
       </p>
     </>
   );
-  return { title: user ? `Invitation for ${user.name}` : 'Invitation', isWide: true, content };
+  return { title: user ? `Invitation for ${userName(user)}` : 'Invitation', isWide: true, content };
 }

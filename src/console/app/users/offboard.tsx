@@ -9,6 +9,7 @@ import type { Leftover, ListLeftoversResponse, OffboardUserResponse } from '../o
 import { useRedraw } from '../redraw';
 import type { User } from '../types';
 import { readUsers } from './list';
+import { userName } from './name';
 
 const CHOICES: [string, string][] = [
   ['handOver', 'Hand over'],
@@ -32,7 +33,7 @@ export function createdBy(user: User) {
 }
 
 export const offboard = (user: User) => ({
-  title: `Off-board ${user.name}`,
+  title: `Off-board ${userName(user)}`,
   content: <Preview user={user} />,
   isWide: true,
   readFields: () => readFields(user),
@@ -50,7 +51,7 @@ export const offboard = (user: User) => ({
     );
     const { stopped } = result;
     const next = stopped && { submit: 'Take over credentials', action: () => offerTakeOver({ stopped }) };
-    openDialog({ title: `Off-boarded ${user.name}`, content, isWide: true, ...next });
+    openDialog({ title: `Off-boarded ${userName(user)}`, content, isWide: true, ...next });
   },
 });
 
@@ -64,7 +65,7 @@ function Preview({ user }: { user: User }) {
     <>
       <p>
         This suspends the user, and removes the user's own nodes and keys. Restoring the user does not bring them back.
-        {user.id === live.session?.user?.id && ' This is your own account, so you will be signed out.'}
+        {user.id === live.session?.user?.id && ' This is your own account, so you will lose your access.'}
       </p>
       <Warnings
         texts={mentions.map((place) => `The policy refers to this user at ${place}. Remove the name afterwards.`)}
@@ -115,7 +116,7 @@ function successorField(offboarded: User, users: User[]): Field {
     label: 'Successor',
     options: [
       ['', own ? `${own.name} (you)` : 'Nobody'],
-      ...others.map((user): [string, string] => [user.id, user.name]),
+      ...others.map((user): [string, string] => [user.id, userName(user)]),
     ],
     hint: 'Becomes responsible for what you hand over.',
     isOptional: true,

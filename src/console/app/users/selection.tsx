@@ -10,6 +10,7 @@ import { csvOf } from '../machines/csv';
 import { count } from '../text';
 import { Button } from '../ui';
 import type { Person } from './list';
+import { userName } from './name';
 import { roleOf, sourceOf, stateOf } from './table';
 
 const COLUMNS = {
@@ -36,7 +37,7 @@ export const ExportUsers = ({ users }: { users: Person[] }) => (
 
 export function SelectionButtons({ users }: { users: Person[] }) {
   if (!users.every((user) => live.session?.grantableRoles.includes(roleOf(user)))) return null;
-  const named = users.map((user) => ({ ...user, givenName: user.name }));
+  const named = users.map((user) => ({ ...user, givenName: userName(user) }));
   function button(label: 'Suspend' | 'Restore', effect: string) {
     const chosen = named.filter((user) => !!user.suspendedBy?.includes('admin') === (label === 'Restore'));
     const includesCaller = label === 'Suspend' && chosen.some((user) => user.id === live.session?.user?.id);
@@ -44,7 +45,7 @@ export function SelectionButtons({ users }: { users: Person[] }) {
       title: `${label} ${count(chosen.length, 'user')}`,
       content: (
         <p>
-          {effect}: {listed(chosen)}.{includesCaller && ' This includes your own account, so you will be signed out.'}
+          {effect}: {listed(chosen)}.{includesCaller && ' This includes your own account, which is suspended last.'}
         </p>
       ),
       isDestructive: label === 'Suspend',

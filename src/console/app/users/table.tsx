@@ -7,13 +7,15 @@ import type { User } from '../types';
 import { Chip, Status, Time } from '../ui';
 import { userActions } from './actions';
 import { type Person, groupLink, userLink } from './list';
+import { userName } from './name';
 import './users.css';
 
 /** Number of groups that a row shows. */
 const GROUPS_MAX = 2;
 
 export const roleOf = (user: User) => user.role ?? 'member';
-export const sourceOf = (user: User) => (user.providerId ? 'Single sign-on' : 'Local');
+export const sourceOf = (user: User) =>
+  user.awaitedIssuer ? 'Link pending' : user.providerId ? 'Single sign-on' : 'Local';
 export const stateOf = (user: User) => (user.suspendedBy ? 'Suspended' : user.mustLogInBy ? 'Must log in' : 'Active');
 
 export const UserState = ({ user }: { user: User }) => (
@@ -35,10 +37,11 @@ export const groupChips = (names: string[]) =>
 
 const COLUMNS = {
   User: {
-    key: (user: Person) => user.name,
+    key: userName,
     cell: (user: Person) => (
       <>
-        <a href={userLink(user)}>{user.name}</a> <span class="quiet">{user.displayName || user.email}</span>
+        <a href={userLink(user)}>{userName(user)}</a>{' '}
+        <span class="quiet">{user.name !== user.providerId && (user.displayName || user.email)}</span>
       </>
     ),
   },
@@ -70,7 +73,7 @@ export const UserTable = ({ users, empty, checkbox }: TableProps) => (
       columns={{ ...COLUMNS, User: { ...COLUMNS.User, cell: (user) => [checkbox?.(user), COLUMNS.User.cell(user)] } }}
       id={(credential) => credential.id}
       order={{ column: 'User' }}
-      actions={(user) => <Menu label={`Actions for ${user.name}`} items={userActions(user)} />}
+      actions={(user) => <Menu label={`Actions for ${userName(user)}`} items={userActions(user)} />}
       empty={empty}
     />
   </div>
