@@ -95,3 +95,9 @@ test('each guide names the server, and shares no key', () => {
     assert.ok(!share?.[0].includes('SECRET'), system);
   }
 });
+
+test('the search finds a node by its DNS name, but not every node by the domain', () => {
+  const finds = (query) => parseFilter(query)(machine({}, { name: 'laptop.tail.test' }));
+  for (const query of ['laptop.tail.test', 'Laptop.Tail.Test.', 'laptop.t']) assert.equal(finds(query), true, query);
+  for (const query of ['test', 'other.tail.test']) assert.equal(finds(query), false, query);
+});

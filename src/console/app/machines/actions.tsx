@@ -1,15 +1,17 @@
 // Changes of one or more machines.
 
 import { Check, Clock, type LucideIcon, Network, Pencil, Route, Tag, Trash2, UserRound } from 'lucide-preact';
-import { call, path } from '../api';
+import { ApiError, call, path } from '../api';
+import { withEdit } from '../edits';
 import { DialogButton, type DialogProps, type Values, dialogItem } from '../form';
 import { can, change, isLimited } from '../live';
 import type { GetNodeResponse } from '../openapi';
-import { count, words } from '../text';
+import { words } from '../text';
 import type { Machine } from '../types';
 import { canTag } from '../users/list';
-import { forEach, listed } from './bulk';
+import { forEach, listed, named } from './bulk';
 import { readTagFields, readUserOptions } from './choices';
+import { editExpiry } from './expiry_dialog';
 import { ownerOf, waitingRoutes } from './filter';
 import { routeName, routesOf, withBothFamilies } from './routes';
 
@@ -57,8 +59,6 @@ export const ActionButtons = ({ machines }: { machines: Machine[] }) => (
   </div>
 );
 
-const named = (machines: Machine[]) => (machines.length === 1 ? machines[0].givenName : count(machines.length, 'node'));
-
 export const approve = (machines: Machine[]) => ({
   title: `Approve ${named(machines)}`,
   content: <p>These nodes will get the access that the policy allows: {listed(machines)}.</p>,
@@ -90,12 +90,14 @@ export const remove = (machines: Machine[]) => ({
 
 const rename = ({ id, givenName }: Machine) => ({
   title: `Rename ${givenName}`,
+  isEdit: true,
   fields: [{ name: 'newName', label: 'Name', value: givenName, hint: 'This is also the name in MagicDNS.' }],
-  action: ({ newName }: Values) => change(path`POST /v1/node/${id}/rename/${newName.trim()}`),
+  action: ({ newName }: Values) => change(path`POST /v1/node/${id}/rename/${newName}`),
 });
 
 const setAddress = ({ id, givenName, ipAddresses }: Machine) => ({
   title: `Change the address of ${givenName}`,
+  isEdit: true,
   submit: 'Save',
   fields: [
     {
@@ -105,11 +107,12 @@ const setAddress = ({ id, givenName, ipAddresses }: Machine) => ({
       hint: 'Open IPv4 connections will be dropped.',
     },
   ],
-  action: ({ ipv4 }: Values) => change(path`POST /v2/device/${id}/ip`, { ipv4: ipv4.trim() }),
+  action: ({ ipv4 }: Values) => change(path`POST /v2/device/${id}/ip`, { ipv4 }),
 });
 
 const move = ({ id, givenName, user }: Machine) => ({
   title: `Change the owner of ${givenName}`,
+  isEdit: true,
   submit: 'Save',
   readFields() {
     const { data: options, error } = readUserOptions();
@@ -122,15 +125,20 @@ const move = ({ id, givenName, user }: Machine) => ({
 function editTags(machines: Machine[]) {
   const before = machines.length === 1 ? machines[0].tags : [];
   const chosen = (values: Values) => ('tags' in values ? words(values.tags) : Object.keys(values));
+  const send = forEach(machines, async ({ id }, values) => [
+    path`POST /v1/node/${id}/tags`,
+    { tags: await edited(id, 'tags', before, chosen(values)) },
+  ]);
   return {
+    isEdit: machines.length === 1,
     title: `${machines.length === 1 ? 'Tags for' : 'Add tags to'} ${named(machines)}`,
     submit: 'Save',
     content: <p class="quiet">A tagged node no longer belongs to a user and must keep at least one tag.</p>,
     readFields: () => readTagFields(before),
-    action: forEach(machines, async ({ id }, values) => [
-      path`POST /v1/node/${id}/tags`,
-      { tags: await edited(id, 'tags', before, chosen(values)) },
-    ]),
+    async action(values: Values) {
+      if (chosen(values).length === 0) throw new ApiError('Choose at least one tag.', 400, 'body.tags');
+      await send(values);
+    },
   };
 }
 
@@ -145,6 +153,7 @@ export function editRoutes(machine: Machine) {
   });
   return {
     title: `Approved routes for ${givenName}`,
+    isEdit: true,
     submit: 'Save',
     fields: routesOf(machine).map(field),
     action: async (values: Values) => {
@@ -173,28 +182,8 @@ const approveRoutes = (machines: Machine[]) => ({
   ]),
 });
 
-function editExpiry(machines: Machine[]) {
-  const options: [string, string][] = [
-    ['', 'Choose'],
-    ['disable', 'Never expire'],
-    ['enable', 'Expire after the default key lifetime'],
-    ['now', 'Expire now, and require a new login'],
-  ];
-  return {
-    title: `Key expiry for ${named(machines)}`,
-    submit: 'Save',
-    fields: [{ name: 'expiry', label: 'Expiry', options }],
-    action: forEach(machines, ({ id }, { expiry }) =>
-      expiry === 'enable'
-        ? [path`POST /v2/device/${id}/key`, { keyExpiryDisabled: false }]
-        : [path`POST /v1/node/${id}/expire`, expiry === 'disable' ? { disableExpiry: true } : {}],
-    ),
-  };
-}
-
 /** Applies the difference between two lists to the current list, which another administrator may have changed. */
 async function edited(id: string, field: 'tags' | 'approvedRoutes', before: string[], after: string[]) {
   const { node } = await call<GetNodeResponse>(path`GET /v1/node/${id}`);
-  const kept = node[field].filter((item) => after.includes(item) || !before.includes(item));
-  return [...new Set([...kept, ...after.filter((item) => !before.includes(item))])];
+  return withEdit(node[field], before, after);
 }

@@ -7,6 +7,7 @@ import { useRef, useState } from 'preact/hooks';
 import { ApiError } from '../api';
 import { type Field, Form, type Values, openDialog } from '../form';
 import { type Resource, can, change, hurry } from '../live';
+import { MissingScope } from '../missing_scope';
 import type { CreatePreAuthKeyResponse, CreateUserResponse, PreAuthKey as Key } from '../openapi';
 import { waitingCount } from '../pages/logins';
 import { useRedraw } from '../redraw';
@@ -115,7 +116,13 @@ function KeyStep({ guide, onKey }: { guide: Guide; onKey: (key: Key) => void }) 
   const login = server.hasSso ? 'its user signs in with single sign-on' : 'you confirm its login on the Logins page';
   const otherwise = guide.key === 'optional' && <span class="quiet">Without a key, {login}.</span>;
   const owners = can('auth_keys') && readOwnerField();
-  if (!owners) return <>Ask an administrator for a pre-auth key. {otherwise}</>;
+  if (!owners)
+    return (
+      <>
+        Ask an administrator for a pre-auth key. {otherwise}
+        <MissingScope what="Creating a key" scopes={['auth_keys', 'users:read']} />
+      </>
+    );
   const reusable: Field = { name: 'reusable', label: 'For several nodes', type: 'checkbox' };
   const users = (can('users:read') && readUserOptions().data) || ownUsers();
   function idOf(name: string) {

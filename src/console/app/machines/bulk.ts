@@ -4,7 +4,7 @@ import { ApiError, asError, changeSignal } from '../api';
 import { Postponed, callReviewed } from '../dry_run';
 import { type Values, showWarnings } from '../form';
 import { reload } from '../live';
-import { some } from '../text';
+import { count, some } from '../text';
 
 /** Machine, or a user with its name in this form. */
 type Named = { id: string; givenName: string };
@@ -17,6 +17,9 @@ export const listed = (machines: Named[]) =>
     machines.map((machine) => machine.givenName),
     10,
   );
+
+export const named = (machines: Named[]) =>
+  machines.length === 1 ? machines[0].givenName : count(machines.length, 'node');
 
 /**
  * Returns an action that sends a request for each machine. If it is repeated, it skips those that are done.

@@ -5,11 +5,12 @@ import type { Field } from '../form';
 import { type Resource, can, read } from '../live';
 import type { ListPolicyVersionsResponse, ListUsersResponse } from '../openapi';
 import { hasYamlPolicy, readTags } from '../users/list';
+import { userName } from '../users/name';
 
 /** Returns the names of the users by their ids, in the order of the names. */
 export function readUserOptions(): Resource<[string, string][]> {
   const { data, error } = read<ListUsersResponse>('/v1/user');
-  const options = data?.users.map((user): [string, string] => [user.id, user.name]);
+  const options = data?.users.map((user): [string, string] => [user.id, userName(user)]);
   return { error, data: options?.sort((a, b) => (a[1] < b[1] ? -1 : 1)) };
 }
 

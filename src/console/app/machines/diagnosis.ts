@@ -3,6 +3,7 @@
 import { now } from '../clock';
 import { duration, hasPassed } from '../text';
 import type { Machine } from '../types';
+import { userName } from '../users/name';
 import { expiresSoon, ownerOf } from './filter';
 
 export interface Check {
@@ -37,11 +38,11 @@ function owner(machine: Machine): Result {
   const user = ownerOf(machine);
   if (user?.suspensionReason) {
     const remedy = `All nodes owned by this user are blocked because ${user.suspensionReason}.`;
-    return failed('bad', 'Suspended', `Its user ${user.name} is suspended.`, remedy);
+    return failed('bad', 'Suspended', `Its user ${userName(user)} is suspended.`, remedy);
   }
   if (!user?.mustLogInBy) return { tone: 'good', state: user ? 'Active' : 'Tagged' };
   const remedy = `Without a new login, access ends in ${distance(user.mustLogInBy)}.`;
-  return failed('warn', 'Must log in', `Its user ${user.name} must log in again.`, remedy);
+  return failed('warn', 'Must log in', `Its user ${userName(user)} must log in again.`, remedy);
 }
 
 function key(machine: Machine): Result {

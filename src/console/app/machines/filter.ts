@@ -75,10 +75,14 @@ function parseWord(word: string): Test {
   return (machine) => (minus ? tests.every((test) => test(machine) === false) : tests.some((test) => test(machine)));
 }
 
+/** All DNS names end in the same domain, so a part of it must not find every machine. */
+const hasDnsName = ({ device }: Machine, text: string) =>
+  !!device?.name && `${device.name}.`.toLowerCase().startsWith(text);
+
 const hasText =
   (text: string): Test =>
   (machine) =>
-    searchText(machine).includes(text) || (machine.device && false);
+    searchText(machine).includes(text) || hasDnsName(machine, text) || (machine.device && false);
 
 function state(name: string): Test {
   if (Object.hasOwn(STATES, name)) return STATES[name];

@@ -16,6 +16,7 @@ import { link } from '../route';
 import { duration, hasPassed } from '../text';
 import type { Machine } from '../types';
 import { Badge, Chip, Icon, Status, Time } from '../ui';
+import { userName } from '../users/name';
 import { expiresSoon, isBlocked, isExitRoute, ownerOf, suspensionOf, waitingRoutes, seenAt } from './filter';
 import { systemOf, versionOf } from './versions';
 
@@ -62,7 +63,7 @@ export function Owner({ machine }: { machine: Machine }) {
         ))}
       </>
     );
-  return can('users:read') ? <a href={`#/users/${user.id}`}>{user.name}</a> : <>{user.name}</>;
+  return can('users:read') ? <a href={`#/users/${user.id}`}>{userName(user)}</a> : <>{userName(user)}</>;
 }
 
 export function LastSeen({ machine }: { machine: Machine }) {

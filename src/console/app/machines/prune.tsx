@@ -7,6 +7,7 @@ import type { Node, PreviewPruneResponse, PruneNodesResponse } from '../openapi'
 import { Table } from '../table';
 import { count } from '../text';
 import { Notice, Time } from '../ui';
+import { userName } from '../users/name';
 
 /** Number of machines that one request can remove. */
 const BATCH_MAX = 100;
@@ -41,7 +42,7 @@ export const cleanUp = (): DialogProps => ({
 function showPreview({ nodes, unconfirmed }: PreviewPruneResponse, rule: Rule) {
   const columns = {
     Node: (node: Node) => node.givenName,
-    Owner: (node: Node) => node.tags.join(', ') || node.user?.name,
+    Owner: (node: Node) => node.tags.join(', ') || (node.user && userName(node.user)),
     'Last seen': (node: Node) => node.lastSeen && <Time at={node.lastSeen} />,
   };
   const content = (

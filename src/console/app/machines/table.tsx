@@ -17,6 +17,7 @@ import { useVirtualRows } from './virtual';
 /** Screens on which a row has two lines, as in machines.css. */
 const NARROW = matchMedia('(max-width: 48rem)');
 NARROW.addEventListener('change', redraw);
+/** Heights of a row whose labels and tags need no further line. */
 const ROW_REM = { wide: 2.25, narrow: 3.5 };
 
 export const SORT_KEYS: Record<string, SortKey<Machine>> = {
@@ -39,9 +40,9 @@ interface TableProps {
 export function MachineTable({ machines, order, onSort, selected, select }: TableProps) {
   const rem = parseFloat(getComputedStyle(document.documentElement).fontSize);
   const height = Math.round(rem * (NARROW.matches ? ROW_REM.narrow : ROW_REM.wide));
-  const { body, first, end } = useVirtualRows(machines.length, height);
+  const { body, first, end, above, below } = useVirtualRows(machines, height);
   const areAll = machines.every((machine) => selected.has(machine.id));
-  const spacer = (rows: number) => rows > 0 && <tr aria-hidden style={{ height: `${rows * height}px` }} />;
+  const spacer = (pixels: number) => pixels > 0 && <tr aria-hidden style={{ height: `${pixels}px` }} />;
   return (
     <table class="machines" aria-rowcount={machines.length + 1}>
       <thead>
@@ -61,18 +62,18 @@ export function MachineTable({ machines, order, onSort, selected, select }: Tabl
         </tr>
       </thead>
       <tbody ref={body}>
-        {spacer(first)}
+        {spacer(above)}
         {machines.slice(first, end).map((machine, offset) => (
           <tr
             key={machine.id}
             class={selected.has(machine.id) ? 'selected' : undefined}
             aria-rowindex={first + offset + 2}
-            style={{ height: `${height}px` }}
+            data-index={first + offset}
           >
             <Cells machine={machine} isSelected={selected.has(machine.id)} select={select} />
           </tr>
         ))}
-        {spacer(machines.length - end)}
+        {spacer(below)}
       </tbody>
     </table>
   );
@@ -94,8 +95,10 @@ function Cells({
         <input type="checkbox" aria-label={`Select ${machine.givenName}`} checked={isSelected} onChange={toggle} />
       </td>
       <td class="name">
-        <SystemIcon machine={machine} />
-        <MachineLink machine={machine} />
+        <span class="title">
+          <SystemIcon machine={machine} />
+          <MachineLink machine={machine} />
+        </span>
         <Labels machine={machine} />
       </td>
       <td class="owner">

@@ -6,7 +6,7 @@ import { useMemo, useState } from 'preact/hooks';
 import { asError } from '../api';
 import { download } from '../download';
 import { DialogButton } from '../form';
-import { can } from '../live';
+import { can, live } from '../live';
 import { ActionButtons } from '../machines/actions';
 import { openAddDevice } from '../machines/add';
 import { Checklist } from '../machines/checklist';
@@ -33,9 +33,11 @@ export function Machines() {
     <>
       <DeletedLink kind="node" />
       {can('devices:core') && !!machines.data?.length && <DialogButton dialog={cleanUp}>Clean up</DialogButton>}
-      <Button kind="primary" icon={Plus} onClick={openAddDevice}>
-        Add node
-      </Button>
+      {!live.session?.tailnetState && (
+        <Button kind="primary" icon={Plus} onClick={openAddDevice}>
+          Add node
+        </Button>
+      )}
     </>
   );
   const show = (all: Machine[]) => (

@@ -83,8 +83,9 @@ export function OwnNodes() {
 function actions({ id, name }: OwnNode) {
   const rename = () => ({
     title: `Rename ${name}`,
+    isEdit: true,
     fields: [{ name: 'newName', label: 'Name', value: name, hint: 'Letters, digits and hyphens.' }],
-    action: ({ newName }: Values) => change(path`POST /v1/me/node/${id}/rename/${newName.trim()}`),
+    action: ({ newName }: Values) => change(path`POST /v1/me/node/${id}/rename/${newName}`),
   });
   const expire = () => ({
     title: `Expire the key of ${name}`,

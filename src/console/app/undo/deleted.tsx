@@ -5,7 +5,7 @@ import { DialogButton, showWarnings } from '../form';
 import { can, change, read } from '../live';
 import { parameter, setParameters } from '../route';
 import { type Column, Table } from '../table';
-import { count } from '../text';
+import { count, words } from '../text';
 import { Button, Loaded, Page, Search, Time } from '../ui';
 import { NODE_COLUMNS, type RestoredNode, review } from './review';
 
@@ -26,14 +26,20 @@ export const DeletedNodes = () => <DeletedPage<RestoredNode & Deleted> kind="nod
 export const DeletedUsers = () => (
   <DeletedPage<Deleted & { email: string }>
     kind="user"
-    columns={{ User: (user) => user.name, 'E-mail': (user) => user.email }}
+    columns={{ User: (user) => user.name, Email: (user) => user.email }}
   />
 );
+
+/** IDs and times are left out, because most digits would find them. */
+function matches(row: Deleted & Partial<RestoredNode & { email: string }>, query: string) {
+  const text = [row.name, row.email, row.user, row.tags, row.ipAddresses, row.approvedRoutes].join(' ').toLowerCase();
+  return words(query.toLowerCase()).every((word) => text.includes(word));
+}
 
 function DeletedPage<T extends Deleted>({ kind, columns }: { kind: Kind; columns: Record<string, Column<T>> }) {
   const list = read<Record<string, T[]>>(`/v1/deleted/${kind}`);
   const query = parameter('q');
-  const rows = list.data?.[`${kind}s`].filter((row) => Object.values(row).join(' ').includes(query)) ?? [];
+  const rows = list.data?.[`${kind}s`].filter((row) => matches(row, query)) ?? [];
   const canRestore = can(kind === 'node' ? 'devices:core' : 'users');
   const actions = (row: T) => (
     <div class="buttons">
@@ -88,7 +94,12 @@ const restore = (kind: Kind, rows: Deleted[]) =>
 
 const markAsStolen = ({ id, name }: Deleted) => ({
   title: `Mark ${name} as stolen`,
-  content: <p>This makes the deletion permanent, and refuses new logins from the device.</p>,
+  content: (
+    <p>
+      This makes the deletion permanent, and refuses new logins from the device. If the device has logged in again, its
+      new node is deleted too; the next step names that node.
+    </p>
+  ),
   isDestructive: true,
   async action() {
     const { warnings } = await change<{ warnings?: string[] }>(path`DELETE /v1/node/${id}/stolen`);
