@@ -11,3 +11,11 @@ test('the form keeps group names, and the roles of the same issuer, and leaves o
   assert.ok(!JSON.stringify(settings).includes('hush'));
   assert.equal(fromForm(stored, { ...values, issuer: 'https://other' }).roles, undefined);
 });
+
+test('the form shows that a stored provider allows every account', () => {
+  const stored = [{}, { issuer: 'https://id' }, { issuer: 'https://id', allowed_domains: ['example.com'] }];
+  assert.deepEqual(
+    stored.map((settings) => !!toForm(settings).allowAll),
+    [false, true, false],
+  );
+});

@@ -5,7 +5,7 @@ import { chips } from '../keys/tables';
 import { byTailnet, can, change, live, read } from '../live';
 import type { GetGracePeriodResponse, GetOidcResponse, ProviderStatus } from '../openapi';
 import { server } from '../settings';
-import { count, shortDuration, some } from '../text';
+import { count, exactDuration, some } from '../text';
 import { Copyable, Facts, Message, Notice, Section, Time } from '../ui';
 import { OnOff, Setting } from './rows';
 import { removeProvider, setUpProvider } from './sso_provider';
@@ -27,17 +27,18 @@ export function SingleSignOn() {
           <OnOff isOn={server.hasSso} />
           {server.hasSso && can('users') && <DialogButton dialog={test}>Test login</DialogButton>}
           {!server.hasSso && !stored && !live.session?.tailnet && (
-            <DialogButton dialog={setUpProvider}>Set up</DialogButton>
+            <DialogButton dialog={() => setUpProvider()}>Set up</DialogButton>
           )}
-          {stored &&
-            can('cluster:secrets') && [
-              <DialogButton about="single sign-on" dialog={() => setUpProvider(stored, status?.storedRevision)}>
-                Change
-              </DialogButton>,
-              <DialogButton about="single sign-on" kind="destructive" dialog={removeProvider}>
-                Remove
-              </DialogButton>,
-            ]}
+          {stored && (
+            <DialogButton about="single sign-on" dialog={() => setUpProvider(stored, status?.storedRevision)}>
+              Change
+            </DialogButton>
+          )}
+          {stored && can('cluster:secrets') && (
+            <DialogButton about="single sign-on" kind="destructive" dialog={removeProvider}>
+              Remove
+            </DialogButton>
+          )}
         </Setting>
         {status?.providers.map((provider) => (
           <Provider key={provider.name} provider={provider} redirectUrl={status.redirectUrl} />
@@ -86,7 +87,7 @@ function Provider({ provider, redirectUrl }: { provider: ProviderStatus; redirec
     )),
     Refresh: refreshIntervalMs ? (
       <>
-        Every {shortDuration(refreshIntervalMs)}; last refresh: {last(lastRefresh)}
+        Every {exactDuration(refreshIntervalMs)}; last refresh: {last(lastRefresh)}
       </>
     ) : (
       'Off: users are checked only when they log in'

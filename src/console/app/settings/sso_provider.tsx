@@ -1,12 +1,13 @@
 // Identity provider that is stored in the cluster. New settings take effect only after a test login.
 
+import { asError, storedKey } from '../api';
 import { type DialogProps, type Field, Form, type Values, closeDialog, openDialog, showWarnings } from '../form';
-import { can, change } from '../live';
+import { can, change, live } from '../live';
 import { MissingScope } from '../missing_scope';
 import type { OidcTestReport, TestOidcProviderResponse } from '../openapi';
 import { refreshSettings, server } from '../settings';
-import { Button, Code } from '../ui';
-import { type Settings, fromForm, toForm } from './sso_form';
+import { Button, Code, Notice } from '../ui';
+import { type Settings, fromForm, inFormWords, toForm } from './sso_form';
 import { Test } from './sso_test';
 
 const TITLE = 'Set up single sign-on';
@@ -41,12 +42,23 @@ const FIELDS: Field[] = [
   },
 ];
 
-/** `revision` is that of `stored`. `typed` has the values of an attempt that has failed. */
-export function setUpProvider(stored: Settings = {}, revision = '', typed: Values = toForm(stored)): DialogProps {
+/** Values of the last test. They outlast the dialog, because a provider can fail a login without a way back. */
+let tested: { key: string | null; revision: string; values: Values } | undefined;
+
+/** `revision` is that of `stored`. */
+export function setUpProvider(stored: Settings = {}, revision = ''): DialogProps {
   if (!SCOPES.every(can))
     return { title: TITLE, content: <MissingScope what="Setting up single sign-on" scopes={SCOPES} /> };
+  const typed = tested?.key === storedKey() && tested.revision === revision ? tested.values : undefined;
+  const reopen = () => openDialog(setUpProvider(stored, revision));
+  const discard = <Button onClick={() => ((tested = undefined), reopen())}>Discard</Button>;
   const content = (
     <>
+      {typed && (
+        <Notice tone="plain" actions={discard}>
+          These are the settings of your last test. They are not in use yet.
+        </Notice>
+      )}
       <p>
         Create a client at your provider, with this redirect URL. The guide has{' '}
         <a href="console/guides#identity-providers" target="_blank">
@@ -59,13 +71,20 @@ export function setUpProvider(stored: Settings = {}, revision = '', typed: Value
   );
   async function action(values: Values) {
     const body = { settings: fromForm(stored, values), clientSecret: values.clientSecret, allowAll: !!values.allowAll };
-    const test = await change<TestOidcProviderResponse>('POST /v1/oidc/provider/test', body);
-    const edit = <Button onClick={() => openDialog(setUpProvider(stored, revision, values))}>Edit settings</Button>;
+    const test = await change<TestOidcProviderResponse>('POST /v1/oidc/provider/test', body).catch((error) => {
+      throw inFormWords(asError(error), FIELDS);
+    });
+    tested = { key: storedKey(), revision, values };
     const next = (report: OidcTestReport) =>
-      report.refusal ? edit : <TurnOn test={test} report={report} replaces={revision} />;
-    openDialog({ title: TITLE, content: <Test {...test} next={next} /> });
+      !report.refusal && <TurnOn test={test} report={report} replaces={revision} />;
+    const edit = (
+      <p>
+        <Button onClick={reopen}>Edit settings</Button>
+      </p>
+    );
+    openDialog({ title: TITLE, content: [<Test {...test} next={next} />, edit] });
   }
-  const fields = FIELDS.map((field) => ({ ...field, value: typed[field.name] }));
+  const fields = FIELDS.map((field) => ({ ...field, value: (typed ?? toForm(stored))[field.name] }));
   return { title: TITLE, submit: 'Test login', content, fields, action };
 }
 
@@ -82,6 +101,7 @@ function TurnOn({ test, report, replaces }: TurnOnProps) {
   const fields: Field[] = test.needsOwner ? [{ name: 'makeOwner', label, type: 'checkbox' }] : [];
   async function action({ makeOwner }: Values) {
     await change('POST /v1/oidc/provider', { testId: test.id, owner: makeOwner ? report.providerId : '', replaces });
+    tested = undefined;
     await refreshSettings();
     closeDialog();
     if (test.isOverridden) showWarnings(TITLE, ['The provider in the configuration file applies until you remove it.']);
@@ -91,7 +111,13 @@ function TurnOn({ test, report, replaces }: TurnOnProps) {
 
 export const removeProvider = (): DialogProps => ({
   title: 'Remove the identity provider',
-  content: <p>Its users can no longer log in, in any tailnet. Their nodes stay connected.</p>,
+  content: (
+    <p>
+      Its users can no longer log in, in any tailnet. Their nodes stay connected.
+      {live.session?.user?.providerId &&
+        ' You signed in with single sign-on, so you may need a sign-in link next time.'}
+    </p>
+  ),
   isDestructive: true,
   action: () => change('DELETE /v1/oidc/provider').then(refreshSettings),
 });
