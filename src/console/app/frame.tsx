@@ -10,6 +10,7 @@ import { BlockedAccount, ClosedTailnet, HiddenActions, Unreadable, blockedUser }
 import { PAGES, type PageEntry, findPage, isReadable } from './pages';
 import { waitingCount } from './pages/logins';
 import { routerCount } from './pages/routes';
+import { askAboutDraft } from './policy/leave';
 import { link, route } from './route';
 import { signOut } from './sign_in';
 import { Switcher } from './switcher';
@@ -134,7 +135,7 @@ function Navigation({ onNavigate }: { onNavigate: () => void }) {
       {parts.map(([heading, pages]) => pages.length > 0 && [<p>{heading}</p>, pages.map(entry)])}
       <div class="account">
         <span>{user ? `${userName(user)} (${role})` : actor}</span>
-        <Button kind="ghost" icon={LogOut} onClick={signOut}>
+        <Button kind="ghost" icon={LogOut} onClick={() => askAboutDraft('Sign out', signOut)}>
           Sign out
         </Button>
       </div>

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { headlineOf, problemsOf } from '../app/cluster/problems';
-import { periodsOf, rate, trafficOf } from '../app/cluster/timeline';
+import { periodsOf, trafficOf } from '../app/cluster/timeline';
+import { rate } from '../app/text';
 
 const member = (id, fields) => ({ id, name: `r${id}`, voter: true, reachable: true, appliedIndex: 9, ...fields });
 const HEALTHY = {

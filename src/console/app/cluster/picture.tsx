@@ -1,9 +1,9 @@
 // Live picture of the replicas, their clients, and the replication from the leader.
 
 import type { ClusterStatus, Member } from '../types';
-import { count } from '../text';
+import { count, rate } from '../text';
 import { readHistory } from './recent';
-import { rate, trafficOf } from './timeline';
+import { trafficOf } from './timeline';
 
 const [WIDTH, HEIGHT, RADIUS, MARGIN] = [480, 300, 34, 62];
 

@@ -3,10 +3,10 @@
 import { area } from 'd3-shape';
 import { read } from '../live';
 import type { GetClusterHistoryResponse as ClusterHistory } from '../openapi';
-import { count, duration } from '../text';
+import { count, duration, rate } from '../text';
 import type { Member } from '../types';
 import { Loaded, Status, Time } from '../ui';
-import { type Step, axisOf, clientsOf, periodsOf, rate, trafficOf } from './timeline';
+import { type Step, axisOf, clientsOf, periodsOf, trafficOf } from './timeline';
 
 /** Smallest width of an outage in percent of the axis, so that one of a few seconds is visible. */
 const OUTAGE_WIDTH_MIN = 0.6;

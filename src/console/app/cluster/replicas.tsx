@@ -6,7 +6,7 @@ import { can, change, live } from '../live';
 import { Menu } from '../menu';
 import type { CreateJoinTokenResponse } from '../openapi';
 import { Table } from '../table';
-import { count } from '../text';
+import { count, size } from '../text';
 import type { ClusterStatus, Member } from '../types';
 import { Badge, Code, Section, Status, Time } from '../ui';
 import { confirm } from './confirm';
@@ -29,8 +29,7 @@ export function Replicas({ status }: { status: ClusterStatus }) {
       <small>{known(member, member.announced?.homes, (number) => `home relay for ${count(number, 'node')}`)}</small>,
     ],
     Behind: (member: Member) => known(member, lagOf(status, member), (lag) => count(lag, 'change')),
-    'Free disk': (member: Member) =>
-      known(member, member.diskFreeBytes, (bytes) => `${(bytes / 2 ** 30).toFixed(1)} GiB`),
+    'Free disk': (member: Member) => known(member, member.diskFreeBytes, size),
     'Internal certificate expires': (member: Member) => member.certificate && <Time at={member.certificate.expiry} />,
   };
   const leaderReason = status.leaderReason && `Leader: ${status.leaderReason}.`;

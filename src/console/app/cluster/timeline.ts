@@ -53,10 +53,3 @@ export function trafficOf({ samples }: ClusterHistory, id?: number): Step[] {
   }
   return steps.map((step) => ({ ...step, value: (1000 * step.value) / Math.max(1000, step.to - step.from) }));
 }
-
-export function rate(bytesPerSecond: number) {
-  const units = ['B/s', 'kB/s', 'MB/s', 'GB/s'];
-  const rounded = Number(Math.round(bytesPerSecond).toPrecision(2));
-  const power = [1e3, 1e6, 1e9].filter((threshold) => rounded >= threshold).length;
-  return `${rounded / 1000 ** power} ${units[power]}`;
-}

@@ -12,6 +12,7 @@ import { Relays } from '../cluster/relays';
 import { AddReplica, Replicas } from '../cluster/replicas';
 import { DialogButton } from '../form';
 import { can, live } from '../live';
+import { titleOf } from '../text';
 import type { ClusterStatus } from '../types';
 import { Facts, Icon, Loaded, Message, Page, Section, TONE_ICONS } from '../ui';
 
@@ -68,9 +69,9 @@ function Headline({ status }: { status: ClusterStatus }) {
 
 function Upgrade({ upgrade }: { upgrade: ClusterStatus['upgrade'] }) {
   const facts = {
-    State: upgrade.phase,
+    State: titleOf(upgrade.phase),
     'Feature level': upgrade.featureLevel,
-    'Safe to restart a replica': upgrade.safe ? 'yes' : 'no',
+    'Safe to restart a replica': upgrade.safe ? 'Yes' : 'No',
     'Next step': upgrade.next && <Message text={upgrade.next} />,
   };
   return (

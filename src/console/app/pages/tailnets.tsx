@@ -2,6 +2,7 @@
 
 import { Gauge, Pause, Play, Plus, Trash2 } from 'lucide-preact';
 import { ApiError, path } from '../api';
+import { editedQuotas, quotaFields, withQuotaLabels } from '../cluster/quotas';
 import { DialogButton, type Values, dialogItem } from '../form';
 import { can, change, read } from '../live';
 import { Menu } from '../menu';
@@ -9,8 +10,8 @@ import type { ListReservedTailnetNamesResponse, ReservedTailnetName, Tailnet } f
 import { parameter, setParameters } from '../route';
 import { FIRST, consoleOf, readTailnets } from '../switcher';
 import { Table } from '../table';
-import { grouped } from '../text';
-import { Loaded, Page, Search, Status, Time } from '../ui';
+import { grouped, size, titleOf } from '../text';
+import { Loaded, Message, Page, Search, Status, Time } from '../ui';
 
 export function Tailnets() {
   const create = can('tailnets') && (
@@ -47,17 +48,31 @@ function ReservedNames() {
   );
 }
 
-const mebibytes = (bytes = 0) => `${grouped(Math.ceil(bytes / 2 ** 20))} MiB`;
-
 const usage = (name: string, format: (amount: number) => string = grouped) => ({
   key: (tailnet: Tailnet) => tailnet.usage[name],
   cell: (tailnet: Tailnet) => (
     <>
-      {format(tailnet.usage[name])}{' '}
-      {tailnet.quotas[name] && <span class="quiet">of {format(tailnet.quotas[name])}</span>}
+      {format(tailnet.usage[name] ?? 0)}{' '}
+      {name in tailnet.quotas && <span class="quiet">of {format(tailnet.quotas[name])}</span>}
     </>
   ),
 });
+
+const State = ({ tailnet: { state, warnings, removedAt } }: { tailnet: Tailnet }) => (
+  <>
+    <Status tone={state !== 'active' ? 'bad' : warnings.length > 0 ? 'warn' : 'good'}>{titleOf(state)}</Status>
+    {removedAt && (
+      <small>
+        Removed permanently <Time at={removedAt} />
+      </small>
+    )}
+    {warnings.map((text) => (
+      <small>
+        <Message text={withQuotaLabels(text)} />
+      </small>
+    ))}
+  </>
+);
 
 function Found({ tailnets }: { tailnets: Tailnet[] }) {
   const query = parameter('q');
@@ -74,16 +89,7 @@ function Found({ tailnets }: { tailnets: Tailnet[] }) {
       ),
     },
     'Base domain': (tailnet: Tailnet) => tailnet.baseDomain,
-    State: (tailnet: Tailnet) => (
-      <Status tone={tailnet.state !== 'active' ? 'bad' : tailnet.warnings.length > 0 ? 'warn' : 'good'}>
-        {[tailnet.state, ...tailnet.warnings].join('; ')}
-        {tailnet.removedAt && (
-          <>
-            , removed <Time at={tailnet.removedAt} />
-          </>
-        )}
-      </Status>
-    ),
+    State: (tailnet: Tailnet) => <State tailnet={tailnet} />,
     Online: {
       key: (tailnet: Tailnet) => tailnet.onlineNodes,
       cell: (tailnet: Tailnet) => grouped(tailnet.onlineNodes),
@@ -91,7 +97,7 @@ function Found({ tailnets }: { tailnets: Tailnet[] }) {
     Nodes: usage('nodes'),
     Users: usage('users'),
     Keys: usage('keys'),
-    Stored: usage('stored_bytes', mebibytes),
+    Stored: usage('stored_bytes', size),
   };
   return (
     <>
@@ -101,7 +107,7 @@ function Found({ tailnets }: { tailnets: Tailnet[] }) {
       <Table
         rows={rows}
         columns={columns}
-        id={(credential) => credential.id}
+        id={(tailnet) => tailnet.id}
         order={{ column: 'Tailnet' }}
         actions={(tailnet) => <Menu label={`Actions for ${tailnet.name}`} items={actions(tailnet)} />}
         empty="No tailnets match the search."
@@ -113,11 +119,11 @@ function Found({ tailnets }: { tailnets: Tailnet[] }) {
 function actions(tailnet: Tailnet) {
   if (tailnet.name === FIRST || !can('tailnets')) return [];
   return [
-    dialogItem('Edit quotas', () => editQuotas(tailnet), { icon: Gauge }),
+    tailnet.state !== 'deleted' && dialogItem('Edit quotas', () => editQuotas(tailnet), { icon: Gauge }),
     tailnet.state === 'active'
       ? dialogItem('Suspend', () => suspend(tailnet), { icon: Pause, isDestructive: true })
       : dialogItem('Restore', () => restore(tailnet), { icon: Play }),
-    dialogItem('Delete', () => remove(tailnet), { icon: Trash2, isDestructive: true }),
+    tailnet.state !== 'deleted' && dialogItem('Delete', () => remove(tailnet), { icon: Trash2, isDestructive: true }),
   ];
 }
 
@@ -141,18 +147,9 @@ const createTailnet = () => ({
 const editQuotas = (tailnet: Tailnet) => ({
   title: `Quotas for ${tailnet.name}`,
   submit: 'Save',
-  fields: Object.entries(tailnet.quotas).map(([name, max]) => ({
-    name,
-    label: name,
-    type: 'number' as const,
-    value: `${max}`,
-  })),
-  action(values: Values) {
-    const numbers = Object.entries(values).map(([name, text]) => [name, Number(text)] as const);
-    return update(tailnet, {
-      quotas: Object.fromEntries(numbers.filter(([name, max]) => max !== tailnet.quotas[name])),
-    });
-  },
+  isEdit: true,
+  fields: quotaFields(tailnet.quotas),
+  action: (values: Values, edited: Set<string>) => update(tailnet, { quotas: editedQuotas(values, edited) }),
 });
 
 const suspend = (tailnet: Tailnet) => ({
@@ -177,8 +174,7 @@ const remove = (tailnet: Tailnet) => ({
   submit: 'Delete',
   isDestructive: true,
   async action({ name }: Values) {
-    if (name.trim() !== tailnet.name)
-      throw new ApiError(`type ${tailnet.name} to delete this tailnet`, 400, 'body.name');
+    if (name !== tailnet.name) throw new ApiError(`type ${tailnet.name} to delete this tailnet`, 400, 'body.name');
     await change(path`DELETE /v1/tailnet/${tailnet.id}`);
   },
 });
