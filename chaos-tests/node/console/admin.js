@@ -3,6 +3,7 @@ const assert = require('node:assert/strict');
 const { once, EventEmitter } = require('node:events');
 const fs = require('node:fs');
 const axe = require('axe-core');
+const { administer } = require('./fixture');
 
 /** Only ends a test that has failed, so it is long enough for a loaded machine. */
 const TIMEOUT_MS = 120_000;
@@ -12,6 +13,28 @@ const QUIET_FRAMES = 5;
 function acceptQuestions() {
   const accept = () => window.keepsQuestions || document.querySelector('[role=alertdialog] .danger')?.click();
   new MutationObserver(accept).observe(document, { childList: true, subtree: true });
+}
+
+/** Runs in the page. Returns the words that a table breaks across lines, and the labels that a cell cuts off. */
+function tableFaults() {
+  /** A longer word may be broken, because it could make the table wider than the page. */
+  const WORD_MAX = 40;
+  const faults = [];
+  for (const cell of document.querySelectorAll('td')) {
+    const { right } = cell.getBoundingClientRect();
+    for (const label of cell.querySelectorAll('.badge, .chip'))
+      if (label.getBoundingClientRect().right > right + 1) faults.push(`hides ${label.textContent}`);
+    const texts = document.createTreeWalker(cell, NodeFilter.SHOW_TEXT);
+    for (let text; (text = texts.nextNode());)
+      for (const { 0: word, index } of text.data.matchAll(/[^\s/-]+/g)) {
+        const range = new Range();
+        range.setStart(text, index);
+        range.setEnd(text, index + word.length);
+        const lines = new Set([...range.getClientRects()].map(({ top }) => Math.round(top)));
+        if (lines.size > 1 && word.length <= WORD_MAX) faults.push(`breaks ${word}`);
+      }
+  }
+  return faults;
 }
 
 /** Replaces the console of the server with a bundle on disk, so that an edit needs no new executable. */
@@ -89,6 +112,28 @@ class Admin {
     await this.click('Login');
   }
 
+  /** Returns the command for a sign-in link that the page shows. */
+  linkCommand() {
+    return this.page
+      .locator('pre', { hasText: 'hydrascale apikeys link' })
+      .filter({ visible: true })
+      .last()
+      .innerText();
+  }
+
+  /** Runs a command for a sign-in link, and opens the link. */
+  async followLinkCommand(command) {
+    const output = await administer(command.replace('sudo hydrascale ', ''));
+    await this.page.goto(output.url ?? output);
+    await this.see('Sign out');
+  }
+
+  async switchTo(tailnet) {
+    await this.page.getByRole('button', { name: /^Tailnet: / }).click();
+    await this.page.getByRole('menuitem', { name: tailnet }).click();
+    await this.page.getByRole('button', { name: `Tailnet: ${tailnet}` }).waitFor();
+  }
+
   /** The open dialog, or else the page. */
   get #top() {
     return this.page.locator('dialog, body:not(:has(dialog))').last();
@@ -118,6 +163,19 @@ class Admin {
 
   click(name) {
     return this.#top.getByRole('button', { name, exact: true }).click();
+  }
+
+  /** Opens a menu, and selects an item. */
+  async choose(menu, item) {
+    await this.click(menu);
+    await this.page.getByRole('menuitem', { name: item, exact: true }).click();
+  }
+
+  /** Clicks a button of the open question, and waits until that question has closed. */
+  async answer(name) {
+    const question = await this.page.getByRole('alertdialog').elementHandle();
+    await this.page.getByRole('alertdialog').getByRole('button', { name, exact: true }).click();
+    await question.waitForElementState('hidden');
   }
 
   /** Clicks a button of the open dialog, and waits until the dialog has closed. */
@@ -198,6 +256,10 @@ class Admin {
 
   openTab(name) {
     return this.page.locator('.tabs').getByRole('link', { name, exact: true }).click();
+  }
+
+  async checkTables(what) {
+    assert.deepEqual(await this.page.evaluate(tableFaults), [], what);
   }
 
   /** `runOnly` has the rules to check; the default is all rules. */

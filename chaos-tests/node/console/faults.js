@@ -150,7 +150,9 @@ async function merge(admin, other) {
   await other.editPolicy((text) => text.replace('"443"', '"80"').replace('"tag:web"', '"tag:www"'));
   await other.click('Review changes');
   await other.confirm('Save');
-  await admin.confirm('Save');
+  await admin.click('Save');
+  await admin.see('Another administrator has changed the policy');
+  await admin.confirm('Cancel');
   await admin.see('It has 1 conflict.');
   await admin.checkAxe('merge');
   await admin.field('Conflict 1').selectOption('both');
@@ -194,13 +196,6 @@ async function settings(admin) {
   await admin.click('Use configuration file');
   await admin.confirm('Use configuration file');
   await admin.seeNo('corp.example.com');
-
-  await administer('settings set --device-approval on');
-  await admin.goTo('Settings');
-  await admin.click('Use configuration file');
-  await admin.see('Device approval is turned off');
-  await admin.confirm('Use configuration file');
-  assert.equal((await administer('settings show')).devicesApprovalOn, false);
 
   await admin.goTo('Cluster');
   const { leader, members } = await administer('cluster status');

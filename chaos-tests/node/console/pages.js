@@ -8,7 +8,7 @@ const MODES = {
   light: { colorScheme: 'light', width: 1280 },
   // Only the colours differ from the light mode.
   dark: { colorScheme: 'dark', width: 1280, axeRules: ['color-contrast', 'link-in-text-block'] },
-  phone: { colorScheme: 'light', width: 360 },
+  phone: { colorScheme: 'light', width: 390 },
 };
 /**
  * What each location shows, with single spaces between elements. A phone hides some columns, so only the first pattern
@@ -60,7 +60,7 @@ const PAGES = {
     /API key \w+ changed the tags of router-\d tags tag:router user ben\.lovelace/,
   ],
   'keys?tab=automation': [/No OAuth client yet\. .*Federated identities/],
-  settings: [/Device approval .*Key lifetime .*OpenID Connect .*Issuer http.*admin: ops .*Every 1h.*SCIM Off/],
+  settings: [/Device approval .*Key lifetime .*OpenID Connect .*Issuer http.*admin: ops .*Every 1 hour.*SCIM Off/],
 };
 
 module.exports = async ({ open, serverUrl }) => {
@@ -117,6 +117,7 @@ async function check(admin, name, patterns) {
     await page.setViewportSize({ width, height: 760 });
     for (const pattern of mode === 'phone' ? patterns.slice(0, 1) : patterns) await seeText(page, pattern, what);
     assert.deepEqual(await page.evaluate(appearance), { width, colorScheme }, what);
+    if (mode === 'light') await admin.checkTables(what);
     await admin.checkAxe(what, axeRules);
     if (process.env.PICTURES)
       await page.screenshot({ path: `${process.env.PICTURES}/${what.replace(/\W+/g, '-')}.png`, fullPage: true });

@@ -10,17 +10,15 @@ module.exports = async ({ open, serverUrl }) => {
   const [operator, tenant] = [await open(), await open()];
   await ask({ join: ['laptop', ''] });
   await operator.signIn(await administer('apikeys create --scope all --scope tailnets'));
-  assert.doesNotMatch(await operator.page.getByRole('navigation').innerText(), /tailnets|default/i);
+  assert.doesNotMatch(await operator.page.getByRole('navigation').innerText(), /default/);
   await administer('tailnets create staging');
-  await operator.page.reload();
   await create(operator);
   await administer('--tailnet acme users create bob');
   await switchTo(operator, 'acme');
   await tenant.signIn(await administer('--tailnet acme apikeys create'), `${serverUrl}/t/acme`);
   await takeOver(operator);
   await visitAll(tenant);
-  await operator.field('Tailnet').selectOption('default');
-  await operator.page.waitForURL(`${serverUrl}/console*`);
+  await operator.switchTo('default');
   await remove(operator);
   await tenant.field('API key').waitFor();
   await release(operator);
@@ -31,9 +29,7 @@ async function signOutElsewhere(operator, serverUrl) {
   const creator = await administer('apikeys create --scope all --scope tailnets');
   const link = await send({ page: operator.page, serverUrl, key: creator }, 'POST /v1/apikey/link', {});
   await operator.page.goto(`${serverUrl}/console#/sign-in?once=${link.key}`);
-  await operator.field('Tailnet').selectOption('staging');
-  await operator.page.waitForURL('**/t/staging/console*');
-  await operator.see('Sign out');
+  await operator.switchTo('staging');
   const key = await operator.page.evaluate(() => sessionStorage.getItem('hydrascale.key'));
   const headers = { Authorization: `Bearer ${key}` };
   const status = async () => (await operator.page.request.get(`${serverUrl}/api/v1/session`, { headers })).status();
@@ -49,14 +45,14 @@ async function create(operator) {
   await operator.confirm('Create tailnet');
   await operator.click('Actions for acme');
   await operator.page.getByRole('menuitem', { name: 'Edit quotas' }).click();
-  await operator.fill('nodes', '50');
+  assert.doesNotMatch(await operator.page.getByRole('dialog').innerText(), /_/);
+  await operator.fill('Nodes', '50');
   await operator.confirm('Save');
   await check(operator, 'tailnets', [/Tailnets .*acme .*acme\.ts\.internal .*0 of 50 .*default .*staging/]);
 }
 
 async function switchTo(operator, name) {
-  await operator.field('Tailnet').selectOption(name);
-  await operator.page.waitForURL(`**/t/${name}/console*`);
+  await operator.switchTo(name);
   await operator.goTo('Users');
   await operator.seeRow('bob');
   await operator.seeNo('alice');
@@ -102,7 +98,7 @@ async function remove(operator) {
   await operator.see('type acme');
   await operator.fill('Tailnet name', 'acme');
   await operator.confirm('Delete');
-  await operator.seeRow('acme', 'deleted');
+  await operator.seeRow('acme', 'Deleted');
 }
 
 async function release(operator) {

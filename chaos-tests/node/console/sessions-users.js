@@ -1,0 +1,72 @@
+// Steps of sessions.js about users who are created before their first sign-in.
+const assert = require('node:assert/strict');
+const { send } = require('./company');
+
+const LINK = 'Link at the first sign-in';
+
+const users = async (admin) => (await send(admin, 'GET /v1/user')).users;
+
+async function signIn(open, account, expected) {
+  const person = await open();
+  await person.signInAs(account);
+  await person.click('Continue');
+  await person.see(expected);
+  await person.page.close();
+}
+
+async function pendingLink({ admin, open }) {
+  await admin.goTo('Users');
+  await admin.click('Create user');
+  await admin.fill('Name', 'pat');
+  await admin.fill('Email', 'not-an-email');
+  await admin.click('Create user');
+  await admin.field('Email').and(admin.page.locator('[aria-invalid=true]')).waitFor();
+  await admin.fill('Email', 'pat@example.com');
+  assert.ok(await admin.field(LINK).isChecked());
+  await admin.confirm('Create user');
+  await admin.seeRow('pat', 'Link pending');
+  const before = await users(admin);
+  await signIn(open, 'pat', 'pat (member)');
+  const after = await users(admin);
+  assert.equal(after.length, before.length);
+  assert.equal(
+    after.find((user) => user.providerId.endsWith('/pat')).id,
+    before.find((user) => user.name === 'pat').id,
+  );
+}
+
+async function laterLink({ admin, open }) {
+  await admin.click('Create user');
+  await admin.fill('Name', 'quinn');
+  await admin.fill('Email', 'quinn@example.com');
+  await admin.confirm('Create user');
+  await admin.choose('Actions for quinn', 'Cancel pending link');
+  await admin.confirm('Remove the link');
+  await signIn(open, 'quinn', /quinn Example \(user \d+\) \(member\)/);
+  const before = await users(admin);
+  const [local, account] = [before.find((user) => user.name === 'quinn'), before.at(-1)];
+  await admin.seeRow(`quinn Example (user ${account.id})`);
+  assert.doesNotMatch(await admin.page.innerText('main'), /http/);
+
+  await admin.choose('Actions for quinn', 'Link account');
+  await admin.field('Account').selectOption(`user:${account.id}`);
+  await admin.click('Preview');
+  await admin.see('takes over the account');
+  await admin.checkAxe('link');
+  assert.equal((await users(admin)).length, before.length);
+  await admin.confirm('Link');
+  const after = await users(admin);
+  assert.equal(after.length, before.length - 1);
+  assert.equal(after.find((user) => user.id === local.id).providerId, account.providerId);
+}
+
+async function noLinkWithoutTheScope({ admin, open }) {
+  const limited = await open();
+  await limited.signIn((await send(admin, 'POST /v1/apikey', { scopes: ['users'] })).apiKey);
+  await limited.click('Create user');
+  await limited.field('Email').waitFor();
+  assert.equal(await limited.field(LINK).count(), 0);
+  await limited.page.close();
+}
+
+exports.preparedUsers = [pendingLink, laterLink, noLinkWithoutTheScope];

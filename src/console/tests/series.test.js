@@ -1,0 +1,85 @@
+// Questions about the risks of an action for several objects.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { callReviewed, question } from '../app/dry_run';
+import { forEach } from '../app/machines/bulk';
+
+Object.defineProperty(globalThis, 'sessionStorage', { value: { getItem: () => 'key' } });
+
+const previewOf = (codes) => ({ fingerprint: 'f', effects: { risks: codes.map((code) => ({ code, text: code })) } });
+
+/** Answers each question of `action` with `answer`. Returns the questions, and the error of the action. */
+async function answering(answer, action) {
+  const [asked, outcome] = [[], {}];
+  action.catch((error) => (outcome.error = error)).then(() => (outcome.isOver = true));
+  while (!outcome.isOver) {
+    if (question) {
+      asked.push({ ...question, codes: question.preview.effects?.risks.map((risk) => risk.code).join() });
+      question.answer(typeof answer === 'function' ? answer(asked.at(-1)) : answer);
+    }
+    await new Promise(setImmediate);
+  }
+  return { asked, error: outcome.error };
+}
+
+/** Suspends the users whose risks are given. The server refuses every request after one with `own_access`. */
+async function suspend(risks, answer) {
+  const changed = [];
+  globalThis.fetch = async (url) => {
+    const id = url.split('/').at(-2);
+    if (changed.some((one) => risks[one].includes('own_access'))) return Response.json({}, { status: 403 });
+    if (url.includes('dry-run')) return Response.json(previewOf(risks[id]));
+    changed.push(id);
+    return Response.json({});
+  };
+  const users = Object.keys(risks).map((id) => ({ id, givenName: id }));
+  return { changed, ...(await answering(answer, forEach(users, ({ id }) => [`POST /v1/user/${id}/suspend`])({}))) };
+}
+
+test('accepting one kind of risk for all does not hide another kind', async () => {
+  const removed = ['expiry_removed'];
+  const { asked, changed } = await suspend(
+    { a: removed, b: removed, c: [...removed, 'readmitted'], d: removed },
+    'all',
+  );
+  assert.deepEqual(
+    asked.map(({ codes }) => codes),
+    ['expiry_removed', 'expiry_removed,readmitted'],
+  );
+  assert.deepEqual(changed, ['a', 'b', 'c', 'd']);
+});
+
+test('the change that locks out the caller is the last one', async () => {
+  const { asked, changed, error } = await suspend({ a: [], me: ['own_access'], b: [], c: [] }, 'yes');
+  assert.deepEqual([changed, error], [['a', 'b', 'c', 'me'], undefined]);
+  assert.deepEqual(
+    asked.map(({ confirmation }) => confirmation),
+    ['Give up my access'],
+  );
+});
+
+test('a caller who keeps their access still changes the others', async () => {
+  const { changed, error } = await suspend({ me: ['own_access', 'last_owner'], a: [], b: [] }, 'no');
+  assert.deepEqual(changed, ['a', 'b']);
+  assert.match(error.message, /1 of 3 \(me\)/);
+});
+
+test('accepting all never covers the last owner', async () => {
+  const risks = { a: ['bystander'], owner: ['bystander', 'last_owner'], b: ['bystander'] };
+  const { asked } = await suspend(risks, ({ isSeries }) => (isSeries ? 'all' : 'yes'));
+  assert.deepEqual(
+    asked.map(({ confirmation, isSeries }) => [confirmation, isSeries]),
+    [
+      ['Apply', true],
+      ['Remove the last owner', false],
+    ],
+  );
+});
+
+test('a preview that a dialog has shown still asks about a lockout', async () => {
+  globalThis.fetch = async () => Response.json({});
+  const undo = (code) => answering('yes', callReviewed('POST /v1/undo', { shown: previewOf([code]) }));
+  assert.equal((await undo('bystander')).asked.length, 0);
+  assert.equal((await undo('own_access')).asked.length, 1);
+});
