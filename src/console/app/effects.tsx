@@ -68,7 +68,7 @@ export function OpenQuestion() {
 }
 
 /** Opens above the dialog of the change, which so keeps its input. */
-function QuestionDialog({ title, preview, details, isSeries, answer }: Question) {
+function QuestionDialog({ title, preview, details, confirmation, isSeries, answer }: Question) {
   const element = useRef<HTMLDialogElement | null>(null);
   useLayoutEffect(() => {
     const dialog = element.current!;
@@ -82,11 +82,11 @@ function QuestionDialog({ title, preview, details, isSeries, answer }: Question)
       {preview instanceof ApiError ? <UnknownEffects reason={preview.message} /> : <Effects of={preview} />}
       <div class="buttons">
         <Button kind="danger" onClick={() => answer('yes')}>
-          Apply
+          {confirmation}
         </Button>
         {isSeries && (
           <Button kind="destructive" onClick={() => answer('all')}>
-            Apply to all without asking
+            Apply to all with these risks
           </Button>
         )}
         <Button onClick={() => answer('no')}>Cancel</Button>
