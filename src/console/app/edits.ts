@@ -8,6 +8,6 @@ export const withEdit = (current: string[], before: string[], after: string[]) =
   ]),
 ];
 
-/** Returns the properties whose fields the user has changed. */
-export const onlyEdited = <T extends object>(all: T, edited: Set<string>) =>
-  Object.fromEntries(Object.entries(all).filter(([name]) => edited.has(name))) as Partial<T>;
+/** Returns the properties with these names, such as those of the edited fields. */
+export const only = <T extends object>(all: T, names: Set<string>) =>
+  Object.fromEntries(Object.entries(all).filter(([name]) => names.has(name))) as Partial<T>;

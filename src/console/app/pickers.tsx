@@ -2,10 +2,11 @@
 
 import { ApiError, asError } from './api';
 import type { Field, Picker, Values } from './form';
-import { can } from './live';
+import { can, isLimited } from './live';
 import './pickers.css';
-import { parseDuration } from './text';
+import { parseDuration, words } from './text';
 import type { User } from './types';
+import { hasYamlPolicy, readTags } from './users/list';
 
 /** Descriptions of the scopes. */
 const SCOPES = {
@@ -77,6 +78,16 @@ export const scopesField = (scopes: string[]): Field => ({
   picker: pickScopes,
 });
 
+/** The server accepts a tag that the policy does not define, but no rule can then give its nodes access. */
+function checkTags(chosen: string[]) {
+  const defined = can('policy_file:read') && !isLimited() && !hasYamlPolicy() && readTags().data;
+  const tag = defined && chosen.find((one) => !defined.includes(one));
+  if (!tag) return false;
+  return tag.startsWith('tag:')
+    ? `The policy does not define ${tag}. Add it to \`tagOwners\` first.`
+    : `Write the tag as tag:${tag}.`;
+}
+
 export const tagsField = (known: string[], hint: string, tags: string[] = []): Field => ({
   name: 'tags',
   label: 'Tags',
@@ -84,6 +95,7 @@ export const tagsField = (known: string[], hint: string, tags: string[] = []): F
   hint,
   isOptional: true,
   picker: pickFrom(known),
+  check: (text) => checkTags(words(text).filter((tag) => !tags.includes(tag))),
 });
 
 export const userField = (users: User[], hint: string): Field => ({
@@ -103,6 +115,6 @@ export const blame = (fieldOf: (error: ApiError) => string | false) => (thrown: 
 /** Returns the milliseconds in the field with this name. */
 export function durationIn(values: Values, name: string) {
   const ms = parseDuration(values[name]);
-  if (ms === 0) throw new ApiError('enter a duration such as 30m, 8h or 2d', 400, `body.${name}`);
+  if (ms === 0) throw new ApiError('Enter a duration such as 30m, 8h or 2d.', 400, `body.${name}`);
   return ms;
 }

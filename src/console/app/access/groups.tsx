@@ -2,16 +2,18 @@
 
 import { Pencil, Trash2, UserPlus } from 'lucide-preact';
 import { useEffect } from 'preact/hooks';
-import { ApiError, path } from '../api';
+import { ApiError, call, path } from '../api';
+import { withEdit } from '../edits';
 import { DialogButton, type Field, type Values, dialogItem, openDialog, showWarnings } from '../form';
 import { chips } from '../keys/tables';
 import { can, change } from '../live';
 import { Menu } from '../menu';
-import type { AccessRequest, RequestableGroup as Group } from '../openapi';
+import type { AccessRequest, ListRequestableGroupsResponse, RequestableGroup as Group } from '../openapi';
 import { blame, durationIn, userField } from '../pickers';
+import { listField, picked } from '../policy/picker';
 import { parameter, setParameters } from '../route';
 import { Table } from '../table';
-import { shortDuration, words } from '../text';
+import { shortDuration } from '../text';
 import type { User } from '../types';
 import { Chip } from '../ui';
 import { readUsers } from '../users/list';
@@ -38,7 +40,7 @@ export function RequestableGroups({ groups }: { groups: Group[] }) {
   function actions(group: Group) {
     const items = [
       users.length > 0 && dialogItem('Add user temporarily', () => grant(group, users), { icon: UserPlus }),
-      dialogItem('Edit', () => declare([], group), { icon: Pencil }),
+      dialogItem('Edit', () => edit(group), { icon: Pencil }),
       dialogItem('Stop requests', () => remove(group), { icon: Trash2, isDestructive: true }),
     ];
     return [
@@ -68,7 +70,7 @@ const termsFields = ({ maxDurationMs }: Group): Field[] => [
 
 const termsOf = (group: Group, values: Values) => ({
   group: group.name,
-  reason: values.reason.trim(),
+  reason: values.reason,
   durationMs: durationIn(values, 'time'),
 });
 
@@ -86,7 +88,7 @@ const grant = (group: Group, users: User[]) => ({
   submit: 'Add user',
   fields: [userField(users, 'Type to search.'), ...termsFields(group)],
   async action(values: Values) {
-    const found = users.filter((user) => user.name === values.user.trim());
+    const found = users.filter((user) => user.name === values.user);
     if (found.length !== 1) throw new ApiError('the name must match exactly one user', 400, 'body.user');
     const body = { user: found[0].id, ...termsOf(group, values) };
     const { warnings } = await change<AccessRequest>('POST /v1/access/grant', body).catch(blameTime);
@@ -94,18 +96,20 @@ const grant = (group: Group, users: User[]) => ({
   },
 });
 
-/** Returns the dialog that changes a requestable group, or that makes one of `names` requestable. */
-export function declare(names: string[], old?: Group) {
-  const parties = 'Users or groups, separated by commas, or autogroup:member for everyone. Leave empty for no one.';
-  const fields: Field[] = [
-    { name: 'requesters', label: 'Requesters', value: old?.requesters.join(', '), isOptional: true, hint: parties },
-    {
-      name: 'approvers',
-      label: 'Approvers',
-      value: old?.approvers.join(', '),
-      isOptional: true,
-      hint: 'Anyone who can edit the policy can also approve. No one can approve their own request.',
-    },
+const load = async (name: string) =>
+  (await call<ListRequestableGroupsResponse>('GET /v1/access/group')).groups.find((group) => group.name === name);
+
+function groupFields(old?: Group): Field[] {
+  // The names of an identity provider's groups can contain spaces.
+  const parties = (name: 'requesters' | 'approvers', label: string, hint: string) =>
+    listField({ name, label, hint, isOptional: true }, old?.[name] ?? [], []);
+  return [
+    parties('requesters', 'Requesters', 'Users or groups, or autogroup:member for everyone. Press Enter after each.'),
+    parties(
+      'approvers',
+      'Approvers',
+      'Anyone who can edit the policy can also approve. No one can approve their own request.',
+    ),
     {
       name: 'time',
       label: 'Maximum duration',
@@ -114,15 +118,42 @@ export function declare(names: string[], old?: Group) {
     },
     { name: 'description', label: 'Description', value: old?.description, isOptional: true },
   ];
-  if (!old)
-    fields.unshift({ name: 'name', label: 'Group', suggestions: names, hint: 'A group that the policy defines.' });
-  function action(values: Values) {
-    const [requesters, approvers] = [words(values.requesters), words(values.approvers)];
-    const body = { requesters, approvers, maxDurationMs: durationIn(values, 'time'), description: values.description };
-    return change(path`PUT /v1/access/group/${old?.name ?? values.name.trim()}`, body).catch(blameTime);
-  }
-  return { title: old ? `Edit ${old.name}` : 'Make a group requestable', submit: 'Save', fields, action };
 }
+
+const save = (name: string, body: object) => change(path`PUT /v1/access/group/${name}`, body).catch(blameTime);
+
+/** Returns the dialog that makes one of `names` requestable. */
+export const declare = (names: string[]) => ({
+  title: 'Make a group requestable',
+  submit: 'Save',
+  fields: [
+    { name: 'name', label: 'Group', suggestions: names, hint: 'A group that the policy defines.' },
+    ...groupFields(),
+  ],
+  async action(values: Values) {
+    const { name, requesters, approvers, description } = values;
+    const maxDurationMs = durationIn(values, 'time');
+    if (await load(name)) throw new ApiError(`${name} is already requestable. Edit that group instead.`, 409, 'name');
+    await save(name, { requesters: picked(requesters), approvers: picked(approvers), maxDurationMs, description });
+  },
+});
+
+const edit = (shown: Group) => ({
+  title: `Edit ${shown.name}`,
+  submit: 'Save',
+  isEdit: true,
+  fields: groupFields(shown),
+  async action(values: Values, edited: Set<string>) {
+    const current = await load(shown.name);
+    if (!current) throw new ApiError(`Another administrator has stopped the requests for ${shown.name}.`);
+    await save(shown.name, {
+      requesters: withEdit(current.requesters, shown.requesters, picked(values.requesters)),
+      approvers: withEdit(current.approvers, shown.approvers, picked(values.approvers)),
+      maxDurationMs: edited.has('time') ? durationIn(values, 'time') : current.maxDurationMs,
+      description: edited.has('description') ? values.description : current.description,
+    });
+  },
+});
 
 const remove = ({ name }: Group) => ({
   title: `Stop requests for ${name}`,

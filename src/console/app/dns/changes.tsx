@@ -1,12 +1,13 @@
 // Changes of the DNS settings. Each starts from the current values, and overrides as few keys of the file as it can.
 
-import { call } from '../api';
-import type { Field, Picker, Values } from '../form';
-import { change } from '../live';
+import { ApiError, call } from '../api';
+import { withEdit } from '../edits';
+import type { DialogProps, Field, Picker } from '../form';
 import type { GetDnsConfigurationResponse as Configuration, Resolver } from '../openapi_v2';
-import { blame } from '../pickers';
+import { type Request, previewed } from '../preview';
 import { words } from '../text';
 import { Button } from '../ui';
+import { addresses, editedResolvers, findDomain } from './lists';
 
 const DNS = '/v2/tailnet/-/dns';
 export const CONFIGURATION = `${DNS}/configuration`;
@@ -21,50 +22,49 @@ export const PRESETS = {
 export type { Configuration, Resolver };
 
 const load = () => call<Configuration>(`GET ${CONFIGURATION}`);
-export const addresses = (resolvers: Resolver[]) => resolvers.map((resolver) => resolver.address);
 
 /** Only the route for all settings accepts this option. */
 const hasOption = (resolvers: Resolver[]) => resolvers.some((resolver) => resolver.useWithExitNode);
 
-/** Returns the resolvers without some addresses, and with others. */
-function edited(resolvers: Resolver[], removed: string[], added: string[]) {
-  const kept = resolvers.filter((resolver) => !removed.includes(resolver.address));
-  const fresh = [...new Set(added)].filter((address) => !addresses(kept).includes(address));
-  return [...kept, ...fresh.map((address) => ({ address, useWithExitNode: false }))];
+/** Returns a list with further items, and refuses those that it has. */
+function extended(current: string[], added: string[], field: string) {
+  const fresh = added.filter((item) => !findDomain(current, item));
+  if (fresh.length === 0) throw new ApiError(`The list already has ${added.join(', ')}.`, 409, field);
+  return [...new Set([...current, ...fresh])];
 }
 
-export async function editNameServers(removed: string[], added: string[]) {
-  const current = await load();
-  const nameservers = edited(current.nameservers, removed, added);
-  if (hasOption(nameservers)) return change(`POST ${CONFIGURATION}`, { ...current, nameservers });
-  return change(`POST ${DNS}/nameservers`, { dns: addresses(nameservers) });
+function nameServersRequest(current: Configuration, before: string[], after: string[]): Request {
+  const nameservers = editedResolvers(current.nameservers, before, after);
+  if (hasOption(nameservers)) return [`POST ${CONFIGURATION}`, { ...current, nameservers }];
+  return [`POST ${DNS}/nameservers`, { dns: addresses(nameservers) }];
 }
 
-async function editSplit(domain: string, removed: string[], added: string[]) {
-  const current = await load();
-  const resolvers = edited(new Map(Object.entries(current.splitDNS)).get(domain) ?? [], removed, added);
-  if (!hasOption(resolvers)) return change(`PATCH ${DNS}/split-dns`, { [domain]: addresses(resolvers) });
-  return change(`POST ${CONFIGURATION}`, { ...current, splitDNS: { ...current.splitDNS, [domain]: resolvers } });
+function splitRequest(current: Configuration, domain: string, resolvers: Resolver[]): Request {
+  if (!hasOption(resolvers)) return [`PATCH ${DNS}/split-dns`, { [domain]: addresses(resolvers) }];
+  return [`POST ${CONFIGURATION}`, { ...current, splitDNS: { ...current.splitDNS, [domain]: resolvers } }];
 }
 
-export const removeSplit = (domain: string) => change(`PATCH ${DNS}/split-dns`, { [domain]: null });
+const searchRequest = (searchPaths: string[]): Request => [`POST ${DNS}/searchpaths`, { searchPaths }];
 
-export async function editSearchDomains(removed: string[], added: string[]) {
-  const kept = (await load()).searchPaths.filter((path) => !removed.includes(path));
-  return change(`POST ${DNS}/searchpaths`, { searchPaths: [...new Set([...kept, ...added])] });
-}
+export const setMagicDns = (magicDNS: boolean) => previewed(() => [`POST ${DNS}/preferences`, { magicDNS }]);
 
-export const setMagicDns = (magicDNS: boolean) => change(`POST ${DNS}/preferences`, { magicDNS });
+export const setOverride = (overrideLocalDNS: boolean) =>
+  previewed(async () => {
+    const current = await load();
+    return [`POST ${CONFIGURATION}`, { ...current, preferences: { ...current.preferences, overrideLocalDNS } }];
+  });
 
-export async function setOverride(overrideLocalDNS: boolean) {
-  const current = await load();
-  return change(`POST ${CONFIGURATION}`, { ...current, preferences: { ...current.preferences, overrideLocalDNS } });
-}
+export const resetAll = (): DialogProps => ({
+  title: 'Reset all DNS settings',
+  content: <p>Profiles and records are kept.</p>,
+  isDestructive: true,
+  ...previewed(() => [`DELETE ${CONFIGURATION}`]),
+});
 
-const pickPreset: Picker = (_, choose) => (
+const pickPreset: Picker = (chosen, choose) => (
   <div class="buttons">
     {Object.entries(PRESETS).map(([name, preset]) => (
-      <Button onClick={() => choose(preset)}>{name}</Button>
+      <Button onClick={() => choose([...new Set([...chosen, ...preset])])}>{name}</Button>
     ))}
   </div>
 );
@@ -76,37 +76,73 @@ const serversField = (known: string[] = []): Field => ({
   hint: 'Name server addresses, separated by commas.',
 });
 
-export const addNameServers = () => ({
+const DOMAIN: Field = { name: 'domain', label: 'Domain', hint: 'For example, corp.example.com.' };
+const EDIT = { submit: 'Save', isEdit: true };
+
+export const addNameServers = (): DialogProps => ({
   title: 'Add name servers',
   fields: [{ ...serversField(), picker: pickPreset }],
-  action: ({ servers }: Values) => editNameServers([], words(servers)),
+  ...previewed(async ({ servers }) => {
+    const current = await load();
+    const before = addresses(current.nameservers);
+    return nameServersRequest(current, before, extended(before, words(servers), 'servers'));
+  }),
 });
 
-export const addSplit = () => ({
-  title: 'Add a split domain',
-  fields: [{ name: 'domain', label: 'Domain', hint: 'For example, corp.example.com.' }, serversField()],
-  action: ({ domain, servers }: Values) =>
-    editSplit(domain.trim(), [], words(servers)).catch(
-      blame(({ message }) => (words(servers).some((word) => message.includes(`"${word}"`)) ? 'servers' : 'domain')),
-    ),
-});
-
-export const changeSplit = (domain: string, before: string[]) => ({
-  title: `Name servers for ${domain}`,
-  submit: 'Save',
+export const editNameServers = (before: string[]): DialogProps => ({
+  ...EDIT,
+  title: 'Edit name servers',
   fields: [serversField(before)],
-  action({ servers }: Values) {
-    const after = words(servers);
-    return editSplit(
-      domain,
-      before.filter((entry) => !after.includes(entry)),
-      after.filter((entry) => !before.includes(entry)),
-    );
-  },
+  ...previewed(async ({ servers }) => nameServersRequest(await load(), before, words(servers))),
 });
 
-export const addSearchDomain = () => ({
-  title: 'Add a search domain',
-  fields: [{ name: 'domain', label: 'Domain', hint: 'For example, corp.example.com.' }],
-  action: ({ domain }: Values) => editSearchDomains([], words(domain)),
+export const removeNameServer = (address: string) =>
+  previewed(async () => nameServersRequest(await load(), [address], []));
+
+export const addSplit = (): DialogProps => ({
+  title: 'Add a split domain',
+  fields: [DOMAIN, serversField()],
+  ...previewed(async ({ domain, servers }) => {
+    const current = await load();
+    const known = findDomain(Object.keys(current.splitDNS), domain);
+    if (known) throw new ApiError(`${known} is already a split domain. Edit that domain instead.`, 409, 'domain');
+    return splitRequest(current, domain, editedResolvers([], [], words(servers)));
+  }),
 });
+
+export const editSplit = (shown: string, before: string[]): DialogProps => ({
+  ...EDIT,
+  title: `Name servers for ${shown}`,
+  fields: [serversField(before)],
+  ...previewed(async ({ servers }) => {
+    const current = await load();
+    const domain = findDomain(Object.keys(current.splitDNS), shown);
+    const resolvers = domain ? editedResolvers(current.splitDNS[domain], before, words(servers)) : [];
+    // The server would delete a domain without name servers.
+    if (!domain || resolvers.length === 0)
+      throw new ApiError(`Another administrator has removed ${domain ? 'these name servers' : shown}.`, 409);
+    return splitRequest(current, domain, resolvers);
+  }),
+});
+
+export const removeSplit = (domain: string) => previewed(() => [`PATCH ${DNS}/split-dns`, { [domain]: null }]);
+
+export const addSearchDomain = (): DialogProps => ({
+  title: 'Add a search domain',
+  fields: [DOMAIN],
+  ...previewed(async ({ domain }) => searchRequest(extended((await load()).searchPaths, words(domain), 'domain'))),
+});
+
+const searchEdit = async (before: string[], after: string[]) =>
+  searchRequest(withEdit((await load()).searchPaths, before, after));
+
+export const editSearchDomains = (before: string[]): DialogProps => ({
+  ...EDIT,
+  title: 'Edit search domains',
+  fields: [
+    { name: 'searchPaths', label: 'Domains', value: before.join(', '), hint: 'In the order in which they are tried.' },
+  ],
+  ...previewed(({ searchPaths }) => searchEdit(before, words(searchPaths))),
+});
+
+export const removeSearchDomain = (domain: string) => previewed(() => searchEdit([domain], []));

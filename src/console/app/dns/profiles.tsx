@@ -2,8 +2,9 @@
 
 import { Pencil, Trash2 } from 'lucide-preact';
 import { ApiError, call, path } from '../api';
+import { only } from '../edits';
 import { DialogButton, type Field, type Values, dialogItem, showWarnings } from '../form';
-import { can, change, read } from '../live';
+import { can, read } from '../live';
 import { Menu } from '../menu';
 import type {
   DnsProfile,
@@ -12,6 +13,7 @@ import type {
   Resolver,
   SetDnsProfileResponse,
 } from '../openapi';
+import { type Request, previewed } from '../preview';
 import { Table } from '../table';
 import { count } from '../text';
 import { Badge, Chip, Facts, Loaded, Message, Notice, Section } from '../ui';
@@ -19,6 +21,7 @@ import { bodyOf, textsOf } from './profile_form';
 import { resolver } from './resolver';
 
 const PROFILES = '/v1/dns/profile';
+const PRIORITY_MAX = 2 ** 32 - 1;
 const EMPTY = { priority: '100', nameservers: '', splitDNS: '', searchPaths: '' };
 
 const split = (domains: Record<string, Resolver[]>) =>
@@ -74,7 +77,7 @@ function actions(profile: DnsProfile) {
   const { target } = profile;
   const remove = () => ({
     title: `Delete the profile for ${target}`,
-    action: () => change(path`DELETE /v1/dns/profile/${target}`),
+    ...previewed(() => [path`DELETE /v1/dns/profile/${target}`]),
   });
   const items = [
     dialogItem('Edit', () => edit(profile), { icon: Pencil }),
@@ -104,6 +107,7 @@ const fields = (texts: typeof EMPTY): Field[] => [
     name: 'priority',
     label: 'Priority',
     type: 'number',
+    max: PRIORITY_MAX,
     value: texts.priority,
     hint: 'If a node has several profiles, the lowest number takes precedence.',
   },
@@ -112,32 +116,34 @@ const fields = (texts: typeof EMPTY): Field[] => [
 const load = async (target: string) =>
   (await call<ListDnsProfilesResponse>(`GET ${PROFILES}`)).profiles.find((profile) => profile.target === target);
 
-async function save(target: string, texts: Values, old?: DnsProfile) {
-  const { profile } = await change<SetDnsProfileResponse>(path`PUT /v1/dns/profile/${target}`, bodyOf(texts, old));
-  showWarnings('The profile has no effect yet', profile.warnings);
-}
+const request = (target: string, texts: Values, old?: DnsProfile): Request => [
+  path`PUT /v1/dns/profile/${target}`,
+  bodyOf(texts, old),
+];
+
+const warn = ({ profile }: SetDnsProfileResponse) =>
+  showWarnings('The profile is saved, with a warning', profile.warnings);
 
 const add = () => ({
   title: 'Add a DNS profile',
   fields: [{ name: 'target', label: 'Group or tag', hint: 'For example, group:dev or tag:web.' }, ...fields(EMPTY)],
-  async action(values: Values) {
-    const target = values.target.trim();
+  ...previewed(async ({ target, ...texts }) => {
     if (await load(target))
       throw new ApiError(`${target} already has a profile. Edit that profile instead.`, 409, 'target');
-    await save(target, values);
-  },
+    return request(target, texts);
+  }, warn),
 });
 
 /** The fields that the user has not changed keep the values that they have at the time of the request. */
 const edit = (shown: DnsProfile) => ({
   title: `Profile for ${shown.target}`,
   submit: 'Save',
+  isEdit: true,
   fields: fields(textsOf(shown)),
-  async action(values: Values) {
-    const [current, before] = [(await load(shown.target)) ?? shown, textsOf(shown) as Values];
-    const changed = Object.entries(values).filter(([name, text]) => text !== before[name]);
-    await save(shown.target, { ...textsOf(current), ...Object.fromEntries(changed) }, current);
-  },
+  ...previewed(async (values, edited) => {
+    const current = (await load(shown.target)) ?? shown;
+    return request(shown.target, { ...textsOf(current), ...only(values, edited) }, current);
+  }, warn),
 });
 
 export function DnsOfMachine({ id }: { id: string }) {

@@ -1,12 +1,13 @@
 // Additional DNS records.
 
-import { Trash2 } from 'lucide-preact';
+import { Pencil, Trash2 } from 'lucide-preact';
 import { path } from '../api';
-import { DialogButton, type Values, dialogItem, showWarnings } from '../form';
+import { DialogButton, type Field, type Values, dialogItem, showWarnings } from '../form';
 import { can, change, read } from '../live';
 import { Menu } from '../menu';
 import { readMachines } from '../machines/list';
 import type { CreateDnsRecordResponse, DnsRecord, ListDnsRecordsResponse } from '../openapi';
+import { previewed } from '../preview';
 import { Table } from '../table';
 import { Badge, Loaded, Section } from '../ui';
 
@@ -40,31 +41,48 @@ export function Records() {
   );
 }
 
-function actions({ name, value, source }: DnsRecord) {
-  const remove = () => ({
-    title: `Delete ${name}`,
-    action: () => change(path`DELETE /v1/dns/record/${name}?value=${value}`),
-  });
-  const item = can('dns') && source === 'api' && dialogItem('Delete', remove, { icon: Trash2, isDestructive: true });
-  return <Menu label={`Actions for ${name}`} items={[item]} />;
+const deletion = ({ name, value }: DnsRecord) => path`DELETE /v1/dns/record/${name}?value=${value}`;
+
+function actions(record: DnsRecord) {
+  const remove = () => ({ title: `Delete ${record.name}`, ...previewed(() => [deletion(record)]) });
+  const items = [
+    dialogItem('Edit', () => edit(record), { icon: Pencil }),
+    dialogItem('Delete', remove, { icon: Trash2, isDestructive: true }),
+  ];
+  return can('dns') && record.source === 'api' && <Menu label={`Actions for ${record.name}`} items={items} />;
 }
+
+const fields = (old?: DnsRecord): Field[] => [
+  { name: 'name', label: 'Name', value: old?.name, hint: 'For example, grafana.example.com.' },
+  {
+    name: 'value',
+    label: 'Value',
+    value: old?.value,
+    hint: 'An IPv4 or IPv6 address. For an alias, the name of a node, or svc:NAME.',
+    suggestions: readMachines()
+      .data?.slice(0, SUGGESTIONS_MAX)
+      .map((machine) => machine.givenName),
+  },
+];
+
+const warn = ({ warnings }: CreateDnsRecordResponse) => showWarnings('The record is saved, with a warning', warnings);
 
 const add = () => ({
   title: 'Add a DNS record',
-  fields: [
-    { name: 'name', label: 'Name', hint: 'For example, grafana.example.com.' },
-    {
-      name: 'value',
-      label: 'Value',
-      hint: 'An IPv4 or IPv6 address. For an alias, the name of a node, or svc:NAME.',
-      suggestions: readMachines()
-        .data?.slice(0, SUGGESTIONS_MAX)
-        .map((machine) => machine.givenName),
-    },
-  ],
-  async action({ name, value }: Values) {
-    const body = { name: name.trim(), value: value.trim() };
-    const { warnings } = await change<CreateDnsRecordResponse>('POST /v1/dns/record', body);
-    showWarnings('The alias has no target yet', warnings);
+  fields: fields(),
+  ...previewed((values) => ['POST /v1/dns/record', values], warn),
+});
+
+/** Adds the new record first, so that a refusal leaves the old one. */
+const edit = (old: DnsRecord) => ({
+  title: `Edit ${old.name}`,
+  submit: 'Save',
+  isEdit: true,
+  fields: fields(old),
+  async action(values: Values) {
+    const response = await change<CreateDnsRecordResponse>('POST /v1/dns/record', values);
+    // Another spelling can mean the same record.
+    if (response.record.name !== old.name || response.record.value !== old.value) await change(deletion(old));
+    warn(response);
   },
 });

@@ -2,7 +2,8 @@
 
 import { Pencil, RefreshCw, Trash2 } from 'lucide-preact';
 import { ApiError, call, path } from '../api';
-import { DialogButton, type Field, type Values, dialogItem, openDialog, showSecret } from '../form';
+import { only } from '../edits';
+import { DialogButton, type Field, type Values, dialogItem, openDialog } from '../form';
 import { revokeAsStolen, revokeCredential } from './lineage';
 import { CREDENTIALS, type Credential, readCredentials } from './list';
 import { shortCaller } from './origin';
@@ -113,12 +114,8 @@ const trustFields = (old?: Credential): Field[] => [
 function trustOf({ issuer, subject, audience, ...values }: Values) {
   const customClaimRules = parseClaims(values.customClaimRules);
   if (typeof customClaimRules === 'string') throw new ApiError(customClaimRules, 400, 'body.customClaimRules');
-  return { issuer: issuer.trim(), subject: subject.trim(), audience: audience.trim() || undefined, customClaimRules };
+  return { issuer, subject, audience: audience || undefined, customClaimRules };
 }
-
-/** Leaves out the details, which only the list has. */
-const settingsOf = (credential: Credential) =>
-  JSON.stringify({ ...credential, creator: undefined, lastUsed: undefined });
 
 /** Returns the dialog that changes a client, or that creates one. */
 function edit(kind: Kind, tags: string[], old?: Credential) {
@@ -128,24 +125,24 @@ function edit(kind: Kind, tags: string[], old?: Credential) {
     scopesField(old?.scopes ?? (kind === 'federated' && can('auth_keys') ? ['auth_keys'] : [])),
     tagsField(tags, 'Tags that the client can assign. Required to write nodes or pre-auth keys.', old?.tags),
   ];
-  async function action(values: Values) {
-    const body = {
-      keyType: kind,
-      description: values.description.trim(),
+  async function action(values: Values, edited: Set<string>) {
+    const typed = {
+      description: values.description,
       scopes: words(values.scopes),
       tags: words(values.tags),
       ...(kind === 'federated' && trustOf(values)),
     };
-    if (!old) return showUse(`New ${KINDS[kind].noun}`, await change(`POST ${CREDENTIALS}`, body));
-    if (settingsOf(await call(`GET ${CREDENTIALS}/${old.id}`)) !== settingsOf(old))
-      throw new ApiError('another administrator has changed the client; copy your input, and open it again');
-    await change(`PUT ${CREDENTIALS}/${old.id}`, body);
+    if (!old)
+      return showUse(`New ${KINDS[kind].noun}`, await change(`POST ${CREDENTIALS}`, { keyType: kind, ...typed }));
+    // A field that was not edited keeps its current value, which another administrator may have set.
+    const current = only(await call<Credential>(`GET ${CREDENTIALS}/${old.id}`), new Set(Object.keys(typed)));
+    await change(`PUT ${CREDENTIALS}/${old.id}`, { keyType: kind, ...current, ...only(typed, edited) });
   }
   return {
     title: old ? `Edit ${nameOf(old)}` : `Create ${KINDS[kind].noun}`,
     fields,
     action,
-    ...(old && { submit: 'Save' }),
+    ...(old && { submit: 'Save', isEdit: true }),
   };
 }
 
@@ -179,7 +176,7 @@ const rotate = (client: Credential) => ({
   isDestructive: true,
   async action() {
     const { key } = await change<RotateClientSecretResponse>(path`POST /v1/oauth-client/${client.id}/rotate`);
-    showSecret(`New secret for ${nameOf(client)}`, key);
+    showUse(`New secret for ${nameOf(client)}`, { ...client, key });
   },
 });
 

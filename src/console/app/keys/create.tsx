@@ -19,13 +19,12 @@ const lifetime = (days: number): Field => ({
   label: 'Days until expiry',
   type: 'number',
   value: `${days}`,
+  min: 1,
+  max: DAYS_MAX,
 });
 const invalid = (field: string, message: string) => new ApiError(message, 400, `body.${field}`);
 
-function lifetimeMs({ days }: Values) {
-  if (Number(days) >= 1 && Number(days) <= DAYS_MAX) return Number(days) * DAY_MS;
-  throw invalid('days', `enter a number of days from 1 to ${DAYS_MAX}`);
-}
+const lifetimeMs = ({ days }: Values) => Number(days) * DAY_MS;
 
 const DESCRIPTION: Field = {
   name: 'description',
@@ -85,13 +84,13 @@ async function findUser(name: string, mayCreate: boolean) {
 }
 
 async function requestAuthKey(values: Values, mayCreateUser: boolean) {
-  const [name, aclTags] = [values.user?.trim(), words(values.tags ?? '')];
+  const [name, aclTags] = [values.user, words(values.tags ?? '')];
   if (!name && aclTags.length === 0 && 'user' in values) throw invalid('user', 'enter a user, or choose tags');
   const { preAuthKey } = await change<CreatePreAuthKeyResponse>('POST /v1/preauthkey', {
     lifetimeMs: lifetimeMs(values),
     user: name ? await findUser(name, mayCreateUser) : values.owner,
     aclTags,
-    description: values.description.trim(),
+    description: values.description,
     reusable: 'reusable' in values,
     ephemeral: 'ephemeral' in values,
     preapproved: 'preapproved' in values && (!isLimited() || aclTags.length > 0),
@@ -104,7 +103,7 @@ export const createApiKey = () => ({
   fields: [DESCRIPTION, scopesField(can('all:read') ? ['all:read'] : []), lifetime(90)],
   async action(values: Values) {
     const body = {
-      description: values.description.trim(),
+      description: values.description,
       scopes: words(values.scopes),
       lifetimeMs: lifetimeMs(values),
     };

@@ -1,6 +1,6 @@
 // Taking over credentials that have stopped with the rights of their holder.
 
-import { call, path } from '../api';
+import { ApiError, call, path } from '../api';
 import { type Field, type Values, openDialog, showWarnings } from '../form';
 import { change } from '../live';
 import type { Entity, TakeOverCredentialResponse } from '../openapi';
@@ -29,6 +29,7 @@ export async function offerTakeOver({ stopped = [], warnings = [] }: { stopped?:
     </>
   );
   async function action(values: Values) {
+    if (Object.keys(values).length === 0) throw new ApiError('Choose the credentials to take over, or cancel.');
     const results = [];
     // A failure must not lose the secrets that were already replaced.
     for (const { id, name } of offered.filter((entity) => entity.id in values)) {
@@ -38,8 +39,7 @@ export async function offerTakeOver({ stopped = [], warnings = [] }: { stopped?:
       );
       results.push(<h3>{name}</h3>, result);
     }
-    if (results.length > 0)
-      openDialog({ title: 'New secrets', content: [<p>Copy them now. They will not be shown again.</p>, results] });
+    openDialog({ title: 'New secrets', content: [<p>Copy them now. They will not be shown again.</p>, results] });
   }
   const fields = await Promise.all(offered.map(fieldOf));
   openDialog({ title, content, fields, action, submit: 'Take over', isWide: true });

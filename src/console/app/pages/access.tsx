@@ -13,7 +13,9 @@ import { readEntries } from '../users/list';
 export function Access() {
   const [groups, requests] = [read<ListRequestableGroupsResponse>('/v1/access/group'), readRequests()];
   const waiting = requests.data?.requests.filter(needsDecision) ?? [];
-  const names = inSection(readEntries().data ?? [], 'groups').map((entry) => entry.name);
+  const names = inSection(readEntries().data ?? [], 'groups')
+    .map((entry) => entry.name)
+    .filter((name) => !groups.data?.groups.some((group) => group.name === name));
   const create = can('policy_file') && (
     <DialogButton icon={Plus} dialog={() => declare(names)}>
       Make a group requestable

@@ -4,17 +4,18 @@ import { readStatus } from '../cluster/health';
 import { Pencil, Trash2 } from 'lucide-preact';
 import type { ComponentChildren } from 'preact';
 import * as changes from '../dns/changes';
-import { CONFIGURATION, type Configuration, PRESETS, type Resolver, addresses } from '../dns/changes';
+import { CONFIGURATION, type Configuration, PRESETS, type Resolver } from '../dns/changes';
 import { readDomain } from '../dns/domain';
+import { addresses } from '../dns/lists';
 import { Profiles } from '../dns/profiles';
 import { Records } from '../dns/records';
 import { resolver } from '../dns/resolver';
 import { DialogButton, type DialogProps, dialogItem } from '../form';
 import { byTailnet, can, read } from '../live';
 import { readMachines } from '../machines/list';
-import { Menu, type MenuItem } from '../menu';
+import { Menu } from '../menu';
 import { readSettings } from '../settings/machines';
-import { OnOff, Origin, ResetButton, Setting, Switch } from '../settings/rows';
+import { OnOff, Origin, Setting, Switch, readOverrides, resetLabel } from '../settings/rows';
 import { Table } from '../table';
 import { Copyable, Loaded, Page, Section } from '../ui';
 
@@ -42,7 +43,9 @@ export function Dns() {
   // The first rows also show these responses, and would move the others when they arrive.
   const others = [readMachines(), can('feature_settings:read') && readSettings(), can('cluster:read') && readStatus()];
   const isWaiting = others.some((resource) => resource && !resource.data && !resource.error);
-  const reset = can('dns') && <ResetButton keys={Object.values(KEYS)} path={CONFIGURATION} />;
+  // A session that cannot see the overrides always gets the button.
+  const isOverridden = !can('cluster:read') || Object.values(KEYS).some((key) => readOverrides()?.includes(key));
+  const reset = can('dns') && isOverridden && <DialogButton dialog={changes.resetAll}>{resetLabel()}</DialogButton>;
   return (
     <Page title="DNS" summary="How nodes resolve names while they are connected." actions={reset}>
       <Loaded from={isWaiting ? {} : configuration} show={show} />
@@ -52,9 +55,6 @@ export function Dns() {
 
 function General({ preferences: { magicDNS, overrideLocalDNS }, nameservers }: Configuration) {
   const [domain, settings] = [readDomain(), can('feature_settings:read') && readSettings().data];
-  const override = overrideLocalDNS
-    ? 'Nodes use their local name servers again.'
-    : 'Nodes no longer use their local name servers.';
   return (
     <div class="card">
       <Setting
@@ -64,13 +64,7 @@ function General({ preferences: { magicDNS, overrideLocalDNS }, nameservers }: C
         {domain ? <Copyable text={domain} /> : <span class="quiet">Shown once a node is visible</span>}
       </Setting>
       <Setting title="MagicDNS" about="Nodes reach each other by name." origin={KEYS.magic}>
-        <Switch
-          name="MagicDNS"
-          isOn={!!magicDNS}
-          scope="dns"
-          effect={`Nodes ${magicDNS ? 'no longer ' : ''}resolve the names of other nodes and services.`}
-          set={changes.setMagicDns}
-        />
+        <Switch name="MagicDNS" isOn={!!magicDNS} scope="dns" dialog={changes.setMagicDns} />
       </Setting>
       <Setting
         title="Override local DNS"
@@ -78,13 +72,7 @@ function General({ preferences: { magicDNS, overrideLocalDNS }, nameservers }: C
         origin={KEYS.override}
       >
         {overrideLocalDNS || nameservers.length > 0 ? (
-          <Switch
-            name="the local DNS override"
-            isOn={!!overrideLocalDNS}
-            scope="dns"
-            effect={byTailnet(`${override} All settings on this page then override the configuration file.`, override)}
-            set={changes.setOverride}
-          />
+          <Switch name="the local DNS override" isOn={!!overrideLocalDNS} scope="dns" dialog={changes.setOverride} />
         ) : (
           <OnOff isOn={false} />
         )}
@@ -120,12 +108,12 @@ const List = ({ title, about, origin, add: [label, dialog], children }: ListProp
   </Section>
 );
 
-function rowMenu(name: string, remove: () => Promise<unknown>, ...others: MenuItem[]) {
-  const item = dialogItem('Remove', () => ({ title: `Remove ${name}`, action: remove }), {
-    icon: Trash2,
-    isDestructive: true,
-  });
-  return can('dns') && <Menu label={`Actions for ${name}`} items={[...others, item]} />;
+function rowMenu(name: string, edit: () => DialogProps, remove: Omit<DialogProps, 'title'>) {
+  const items = [
+    dialogItem('Edit', edit, { icon: Pencil }),
+    dialogItem('Remove', () => ({ title: `Remove ${name}`, ...remove }), { icon: Trash2, isDestructive: true }),
+  ];
+  return can('dns') && <Menu label={`Actions for ${name}`} items={items} />;
 }
 
 const operatorOf = ({ address }: Resolver) => Object.entries(PRESETS).find(([, all]) => all.includes(address))?.[0];
@@ -141,17 +129,17 @@ const NameServers = ({ nameservers }: Configuration) => (
       rows={nameservers}
       columns={{ Address: resolver, Provider: operatorOf }}
       id={(server) => server.address}
-      actions={({ address }) => rowMenu(address, () => changes.editNameServers([address], []))}
+      actions={({ address }) =>
+        rowMenu(address, () => changes.editNameServers(addresses(nameservers)), changes.removeNameServer(address))
+      }
       empty="Nodes use their local name servers."
     />
   </List>
 );
 
 function SplitDomains({ splitDNS }: Configuration) {
-  function actions([domain, resolvers]: [string, Resolver[]]) {
-    const edit = dialogItem('Edit', () => changes.changeSplit(domain, addresses(resolvers)), { icon: Pencil });
-    return rowMenu(domain, () => changes.removeSplit(domain), edit);
-  }
+  const actions = ([domain, resolvers]: [string, Resolver[]]) =>
+    rowMenu(domain, () => changes.editSplit(domain, addresses(resolvers)), changes.removeSplit(domain));
   return (
     <List
       title="Split DNS"
@@ -181,7 +169,9 @@ const SearchDomains = ({ searchPaths }: Configuration) => (
       rows={searchPaths}
       columns={{ Domain: (domain) => domain }}
       id={(domain) => domain}
-      actions={(domain) => rowMenu(domain, () => changes.editSearchDomains([domain], []))}
+      actions={(domain) =>
+        rowMenu(domain, () => changes.editSearchDomains(searchPaths), changes.removeSearchDomain(domain))
+      }
       empty="No additional search domains."
     />
   </List>

@@ -115,9 +115,7 @@ const register = ({ authId, hostname, requestedTags }: Registration, users: User
   ),
   fields: [userField(users, 'Owner of the node. Type to search.')],
   action: ({ user }: Values) =>
-    change('POST /v1/auth/register', { authId, user: user.trim() }).catch(
-      blame(({ message }) => /user/.test(message) && 'user'),
-    ),
+    change('POST /v1/auth/register', { authId, user }).catch(blame(({ message }) => /user/.test(message) && 'user')),
 });
 
 function Waiting({ machines }: { machines: Machine[] }) {

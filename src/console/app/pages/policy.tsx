@@ -1,7 +1,7 @@
 // The policy: its text, forms for its groups and grants, and its history. All of them edit one draft.
 
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
-import { asError } from '../api';
+import { ApiError, asError } from '../api';
 import { type DryRun, dryRun } from '../dry_run';
 import { DialogButton, type Values } from '../form';
 import { canEditPolicy, change, live } from '../live';
@@ -109,8 +109,10 @@ function DraftActions({ text, base, canSave }: { text: string; base: Stored; can
     try {
       await change('PUT /v1/policy', { policy: text, comment }, { ifMatch: base.etag, shown });
     } catch (error) {
-      // After a conflict, the page offers the merge.
       if (asError(error).status !== 412) throw error;
+      throw new ApiError(
+        'Another administrator has changed the policy. Cancel, and merge the changes into your draft.',
+      );
     }
   }
   const fields = [

@@ -10,6 +10,7 @@ import { createService, serviceActions } from '../services/actions';
 import { Availability, ServicePage } from '../services/details';
 import { Funnel } from '../services/funnel';
 import { type Service, readServices } from '../services/list';
+import { hasCertificates } from '../settings/machines';
 import { Table } from '../table';
 import { Copyable, Empty, Loaded, Page, Search } from '../ui';
 import { hasYamlPolicy, readTags } from '../users/list';
@@ -32,9 +33,9 @@ export function Services() {
 }
 
 function List() {
-  const tags = readTags().data ?? [];
+  const [tags, hasHttps] = [readTags().data ?? [], hasCertificates()];
   const create = can('services') && (
-    <DialogButton kind="primary" icon={Plus} dialog={() => createService(tags)}>
+    <DialogButton kind="primary" icon={Plus} dialog={() => createService(tags, hasHttps)}>
       Create service
     </DialogButton>
   );

@@ -103,7 +103,7 @@ function grantDialog({ text, summary, directory, edit }: FormsProps, grant?: Rul
     const entries = LISTS.map(({ name }) => [name, picked(values[name])] as const);
     const next = grant
       ? entries.reduce((text, [name, names]) => setStrings(text, [...path, name], names), text)
-      : addEntry(text, 'grants', { value: Object.fromEntries(entries), comment: values.comment.trim() });
+      : addEntry(text, 'grants', { value: Object.fromEntries(entries), comment: values.comment });
     await checkEntry(next, path, ([field = '']) => String(field).toLowerCase());
     edit!(next);
   }
@@ -111,6 +111,7 @@ function grantDialog({ text, summary, directory, edit }: FormsProps, grant?: Rul
     title: grant ? `Edit the grant on line ${grant.line}` : 'Add grant',
     content: DRAFT_NOTE,
     fields: grant ? lists : [...lists, COMMENT],
+    isEdit: !!grant,
     submit: grant ? 'Update draft' : 'Add to draft',
     action,
   };

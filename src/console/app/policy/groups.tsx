@@ -73,7 +73,7 @@ function groupDialog({ text, summary, directory, edit }: FormsProps, group?: Gro
     directory.users,
   );
   async function action(values: Values) {
-    const key = group?.name ?? `group:${values.name.trim().replace(/^group:/, '')}`;
+    const key = group?.name ?? `group:${values.name.replace(/^group:/, '')}`;
     if (!group && summary.groups.some((other) => other.name === key))
       throw new ApiError(`${key} already exists`, 409, 'name');
     const value = picked(values.members);
@@ -85,6 +85,7 @@ function groupDialog({ text, summary, directory, edit }: FormsProps, group?: Gro
     title: group ? `Members of ${group.name}` : 'Add group',
     content: DRAFT_NOTE,
     fields: group ? [members] : [{ name: 'name', label: 'Name', hint: 'For example, engineering.' }, members],
+    isEdit: !!group,
     submit: group ? 'Update draft' : 'Add to draft',
     action,
   };

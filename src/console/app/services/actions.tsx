@@ -2,6 +2,7 @@
 
 import { Pencil, Trash2 } from 'lucide-preact';
 import { call } from '../api';
+import { only } from '../edits';
 import { type Field, type Values, dialogItem } from '../form';
 import { can, change } from '../live';
 import { blame, tagsField } from '../pickers';
@@ -18,11 +19,11 @@ export function serviceActions(service: Service) {
   ];
 }
 
-const fields = (tags: string[], old?: Service): Field[] => [
+const fields = (tags: string[], ports: string[], old?: Service): Field[] => [
   {
     name: 'ports',
     label: 'Ports',
-    value: old?.ports.join(', ') ?? 'tcp:443',
+    value: ports.join(', '),
     hint: 'Each host must serve all of them.',
   },
   { name: 'comment', label: 'Description', value: old?.comment, isOptional: true },
@@ -31,7 +32,7 @@ const fields = (tags: string[], old?: Service): Field[] => [
 
 const definition = ({ ports, comment, tags }: Values) => ({
   ports: words(ports),
-  comment: comment.trim(),
+  comment,
   tags: words(tags),
 });
 
@@ -40,14 +41,14 @@ const atField = blame(({ message }) =>
   /\bports?\b/.test(message) ? 'ports' : /\btags?\b/.test(message) ? 'tags' : 'name',
 );
 
-export const createService = (tags: string[]) => ({
+export const createService = (tags: string[], hasCertificates: boolean) => ({
   title: 'Create a service',
   fields: [
     { name: 'name', label: 'Name', hint: 'Name in MagicDNS, such as wiki. You cannot change it later.' },
-    ...fields(tags),
+    ...fields(tags, [hasCertificates ? 'tcp:443' : 'tcp:80']),
   ],
   async action(values: Values) {
-    const name = `svc:${values.name.trim().replace(/^svc:/, '')}`;
+    const name = `svc:${values.name.replace(/^svc:/, '')}`;
     await change(`POST ${SERVICES}`, { name, ...definition(values) }).catch(atField);
     location.hash = `#/services/${name}`;
   },
@@ -56,14 +57,12 @@ export const createService = (tags: string[]) => ({
 const edit = (old: Service, tags: string[]) => ({
   title: `Edit ${old.name}`,
   submit: 'Save',
-  fields: fields(tags, old),
-  async action(values: Values) {
+  isEdit: true,
+  fields: fields(tags, old.ports, old),
+  async action(values: Values, edited: Set<string>) {
     // A field that was not edited keeps its current value, which another administrator may have set.
-    const edited = Object.entries(definition(values)).filter(
-      ([name, value]) => `${value}` !== `${old[name as keyof Service]}`,
-    );
     const current = await call<Service>(`GET ${servicePath(old.name)}`);
-    await change(`PUT ${servicePath(old.name)}`, { ...current, ...Object.fromEntries(edited) }).catch(atField);
+    await change(`PUT ${servicePath(old.name)}`, { ...current, ...only(definition(values), edited) }).catch(atField);
   },
 });
 

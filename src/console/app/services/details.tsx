@@ -8,12 +8,14 @@ import { chips } from '../keys/tables';
 import { can, change } from '../live';
 import { Menu } from '../menu';
 import { link } from '../route';
+import { hasCertificates } from '../settings/machines';
 import { Table } from '../table';
 import { count } from '../text';
 import { Code, Copyable, Empty, Facts, Loaded, Message, Page, Section, Status } from '../ui';
 import { usesOf } from '../users/groups';
 import { readEntries } from '../users/list';
 import { serviceActions } from './actions';
+import { serveCommand } from './command';
 import { type Host, type Service, readHosts, servicePath } from './list';
 
 const APPROVALS: Record<string, string> = {
@@ -64,18 +66,11 @@ export function ServicePage({ service }: { service: Service }) {
         <Loaded from={readHosts(service)} show={({ hosts }) => <Hosts service={service} hosts={hosts} />} />
       </Section>
       <Section title="Add a host" summary="Run this on a tagged node where your application listens on port 8000.">
-        <Code text={serveCommand(service)} />
+        <Code text={serveCommand(name, ports, hasCertificates())} />
       </Section>
       {can('logs:configuration:read') && <History target={name} />}
     </Page>
   );
-}
-
-function serveCommand({ name, ports }: Service) {
-  const numbers = ports.map((port) => /^(?:tcp:)?(\d+)$/.exec(port)?.[1]);
-  const serve = `tailscale serve --service=${name}`;
-  if (numbers.length === 0 || numbers.includes(undefined)) return `${serve} --tun`;
-  return numbers.map((port) => `${serve} --${{ 80: 'http', 443: 'https' }[port!] ?? 'tcp'}=${port} 8000`).join('\n');
 }
 
 const HOST_COLUMNS = {

@@ -1,37 +1,62 @@
 // Settings that apply to all machines.
 
-import { DialogButton, type Values } from '../form';
+import { DialogButton, type DialogProps, type Field } from '../form';
 import { can, change, read } from '../live';
+import type { ListSettingsResponse, SettingJson } from '../openapi';
 import type { GetSettingsResponse as Settings } from '../openapi_v2';
-import { count } from '../text';
+import { previewed } from '../preview';
+import { exactDuration, parseDuration } from '../text';
 import { Loaded, Section } from '../ui';
-import { ResetButton, Setting, Switch } from './rows';
+import { Setting, Switch, resetLabel } from './rows';
 
 const SETTINGS = '/v2/tailnet/-/settings';
+/** Has exact durations, and resets single settings. */
+const BY_KEY = '/v1/settings';
+const EXPIRY = 'node.expiry';
+const AUTO_UPDATE = 'auto_update.enabled';
 
 export const readSettings = () => read<Settings>(SETTINGS);
-const update = (values: Partial<Settings>) => change(`PATCH ${SETTINGS}`, values);
+
+/** Returns false also if the session may not know it. */
+export const hasCertificates = () => can('feature_settings:read') && !!readSettings().data?.httpsEnabled;
+
+/** Returns the dialog of a switch, with the effects of turning it on and off. */
+const toggle = (name: keyof Settings, on: string, off: string) => (isOn: boolean) => ({
+  content: <p>{isOn ? on : off}</p>,
+  action: () => change(`PATCH ${SETTINGS}`, { [name]: isOn }),
+});
 
 export function MachineSettings() {
-  const show = (settings: Settings) => (
-    <div class="card">
-      <DeviceApproval isOn={settings.devicesApprovalOn} />
-      <KeyLifetime days={settings.devicesKeyDurationDays} />
-      <AutoUpdates isOn={settings.devicesAutoUpdatesOn} />
-      <MemberPage isOn={settings.memberPageOn} />
-    </div>
-  );
-  const also = readSettings().data?.devicesApprovalOn
-    ? 'Device approval is turned off. Nodes that are already waiting still need approval.'
-    : undefined;
-  const reset = can('feature_settings') && (
-    <ResetButton keys={['node.expiry', 'auto_update.enabled']} path={SETTINGS} also={also} />
-  );
+  function show({ settings }: ListSettingsResponse) {
+    const find = (key: string) => settings.find((setting) => setting.key === key)!;
+    return (
+      <div class="card">
+        <DeviceApproval isOn={find('device_approval').value === 'true'} />
+        <KeyLifetime setting={find(EXPIRY)} />
+        <AutoUpdates setting={find(AUTO_UPDATE)} />
+        <MemberPage isOn={find('member_page').value === 'true'} />
+      </div>
+    );
+  }
   return (
-    <Section title="Nodes" actions={reset}>
-      <Loaded from={readSettings()} show={show} />
+    <Section title="Nodes">
+      <Loaded from={read<ListSettingsResponse>(BY_KEY)} show={show} />
     </Section>
   );
+}
+
+/** Button that discards the value that was set here or through the API. An operator's limit is not such a value. */
+function Reset({ name, setting: { key, source, value, limit } }: { name: string; setting: SettingJson }) {
+  const dialog = () => ({
+    title: `Reset ${name}`,
+    content: <p>The other settings keep their values.</p>,
+    ...previewed(() => [`PATCH ${BY_KEY}`, { [key]: null }]),
+  });
+  return can('feature_settings') && source === 'api' && value !== limit ? (
+    <DialogButton about={`for ${name}`} dialog={dialog}>
+      {resetLabel()}
+    </DialogButton>
+  ) : null;
 }
 
 export const DeviceApproval = ({ isOn }: { isOn: boolean }) => (
@@ -40,48 +65,58 @@ export const DeviceApproval = ({ isOn }: { isOn: boolean }) => (
       name="device approval"
       isOn={isOn}
       scope="feature_settings"
-      effect={
-        isOn
-          ? 'New nodes get access as soon as they have logged in.'
-          : 'New nodes wait for approval unless their pre-auth key is preapproved. Existing nodes keep their access.'
-      }
-      set={(devicesApprovalOn) => update({ devicesApprovalOn })}
+      dialog={toggle(
+        'devicesApprovalOn',
+        'New nodes wait for approval unless their pre-auth key is preapproved. Existing nodes keep their access.',
+        'New nodes get access as soon as they have logged in.',
+      )}
     />
   </Setting>
 );
 
-function KeyLifetime({ days }: { days: number }) {
-  const hint = 'Enter 0 for keys that never expire. The change applies the next time each node logs in.';
-  const dialog = () => ({
+function editLifetime(value: string): DialogProps {
+  const field: Field = {
+    name: EXPIRY,
+    label: 'Lifetime',
+    value,
+    hint: 'For example, 12h or 90d; 0 for keys that never expire. The change applies the next time each node logs in.',
+    check: (text) => text !== '0' && parseDuration(text) === 0 && 'Enter a duration such as 12h or 90d, or 0.',
+  };
+  return {
     title: 'Key lifetime',
     submit: 'Save',
-    fields: [{ name: 'devicesKeyDurationDays', label: 'Days', type: 'number' as const, value: `${days}`, hint }],
-    action: (values: Values) => update({ devicesKeyDurationDays: Number(values.devicesKeyDurationDays) }),
-  });
-  return (
-    <Setting title="Key lifetime" about="How long a user's node stays logged in." origin="node.expiry">
-      {days ? count(days, 'day') : 'No expiry'}
-      {can('feature_settings') && (
-        <DialogButton about="key lifetime" dialog={dialog}>
-          Edit
-        </DialogButton>
-      )}
-    </Setting>
-  );
+    isEdit: true,
+    fields: [field],
+    action: (values) => change(`PATCH ${BY_KEY}`, values),
+  };
 }
 
-const AutoUpdates = ({ isOn }: { isOn: boolean }) => (
+const KeyLifetime = ({ setting }: { setting: SettingJson }) => (
+  <Setting title="Key lifetime" about="How long a user's node stays logged in." origin={EXPIRY}>
+    {setting.value === '0' ? 'No expiry' : exactDuration(parseDuration(setting.value))}
+    <Reset name="key lifetime" setting={setting} />
+    {can('feature_settings') && (
+      <DialogButton about="key lifetime" dialog={() => editLifetime(setting.value)}>
+        Edit
+      </DialogButton>
+    )}
+  </Setting>
+);
+
+const ONLY_DEFAULT = 'This changes the default. A client that already has its own setting keeps it.';
+
+const AutoUpdates = ({ setting }: { setting: SettingJson }) => (
   <Setting
     title="Automatic updates"
     about="Clients install new versions of Tailscale, unless they have their own setting."
-    origin="auto_update.enabled"
+    origin={AUTO_UPDATE}
   >
+    <Reset name="automatic updates" setting={setting} />
     <Switch
       name="automatic updates"
-      isOn={isOn}
+      isOn={setting.value === 'true'}
       scope="feature_settings"
-      effect="This changes the default. A client that already has a setting keeps it, until you run tailscale set --auto-update there."
-      set={(devicesAutoUpdatesOn) => update({ devicesAutoUpdatesOn })}
+      dialog={toggle('devicesAutoUpdatesOn', ONLY_DEFAULT, ONLY_DEFAULT)}
     />
   </Setting>
 );
@@ -92,12 +127,11 @@ const MemberPage = ({ isOn }: { isOn: boolean }) => (
       name="the member page"
       isOn={isOn}
       scope="feature_settings"
-      effect={
-        isOn
-          ? 'Users without a role can no longer sign in, request access or approve it. They keep any access they already have.'
-          : 'Every user of the identity provider can sign in, and sees only their own nodes and what those nodes can reach.'
-      }
-      set={(memberPageOn) => update({ memberPageOn })}
+      dialog={toggle(
+        'memberPageOn',
+        'Every user of the identity provider can sign in, and sees only their own nodes and what those nodes can reach.',
+        'Users without a role can no longer sign in, request access or approve it. They keep any access they already have.',
+      )}
     />
   </Setting>
 );

@@ -1,8 +1,8 @@
 // Rows of settings, each with its description, its origin and its control.
 
 import type { ComponentChildren } from 'preact';
-import { type DialogProps, DialogButton, openDialog } from '../form';
-import { byTailnet, can, change, read } from '../live';
+import { type DialogProps, openDialog } from '../form';
+import { byTailnet, can, read } from '../live';
 import type { ClusterStatus } from '../types';
 import { Badge, Status } from '../ui';
 import './rows.css';
@@ -32,31 +32,25 @@ interface SwitchProps {
   isOn: boolean;
   /** Scope that a change needs. */
   scope: string;
-  /** Effect of the change to the other state. */
-  effect: string;
-  set: (isOn: boolean) => Promise<unknown>;
+  /** Returns the dialog that changes the setting to this state. */
+  dialog: (isOn: boolean) => Omit<DialogProps, 'title'>;
 }
 
 /** Switch that asks before it changes a setting of the whole tailnet. */
-export function Switch({ name, isOn, scope, effect, set }: SwitchProps) {
+export function Switch({ name, isOn, scope, dialog }: SwitchProps) {
   if (!can(scope)) return <OnOff isOn={isOn} />;
   const submit = isOn ? 'Turn off' : 'Turn on';
-  const dialog: DialogProps = {
-    title: `${submit} ${name}`,
-    content: <p>{effect}</p>,
-    submit,
-    action: () => set(!isOn),
-  };
+  const ask = () => openDialog({ title: `${submit} ${name}`, submit, ...dialog(!isOn) });
   return (
     <>
       <span class="quiet">{isOn ? 'On' : 'Off'}</span>
-      <button type="button" role="switch" aria-label={name} aria-checked={isOn} onClick={() => openDialog(dialog)} />
+      <button type="button" role="switch" aria-label={name} aria-checked={isOn} onClick={ask} />
     </>
   );
 }
 
 /** Returns the keys of the configuration file that the API has overridden, once the session knows them. */
-function readOverrides() {
+export function readOverrides() {
   const status = can('cluster:read') ? read<ClusterStatus>('/v1/cluster/status').data : undefined;
   return status && (status.overriddenKeys ?? []);
 }
@@ -69,25 +63,4 @@ export function Origin({ of }: { of: string }) {
   ) : null;
 }
 
-/**
- * Button that removes the overrides of some keys. A session that cannot see the overrides always gets it. `also` describes
- * a further effect of the request.
- */
-export function ResetButton({ keys, path, also }: { keys: string[]; path: string; also?: string | undefined }) {
-  const overridden = can('cluster:read') ? keys.filter((key) => readOverrides()?.includes(key)) : keys;
-  const dialog = () => ({
-    title: byTailnet('Use the configuration file', 'Use the defaults'),
-    content: (
-      <>
-        {overridden.length > 0 && (
-          <p>This discards the values that were set here or through the API for: {overridden.join(', ')}.</p>
-        )}
-        {also && <p>{also}</p>}
-      </>
-    ),
-    isDestructive: true,
-    action: () => change(`DELETE ${path}`),
-  });
-  const label = byTailnet('Use configuration file', 'Use defaults');
-  return overridden.length > 0 || also ? <DialogButton dialog={dialog}>{label}</DialogButton> : null;
-}
+export const resetLabel = () => byTailnet('Use configuration file', 'Use defaults');

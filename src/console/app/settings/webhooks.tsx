@@ -2,15 +2,18 @@
 
 import { Pencil, Play, RefreshCw, Send, Trash2 } from 'lucide-preact';
 import { call, path } from '../api';
-import { DialogButton, type Field, type Values, dialogItem, showSecret } from '../form';
+import { withEdit } from '../edits';
+import { DialogButton, type Field, type Values, dialogItem, openDialog, showSecret } from '../form';
 import { takeOver } from '../keys/take_over';
 import { can, change, read } from '../live';
 import { Menu } from '../menu';
 import type { ListWebhooksResponse, Webhook } from '../openapi_v2';
 import { pickFrom } from '../pickers';
 import { Table } from '../table';
-import { count, some, words } from '../text';
+import { count, some, titleOf, words } from '../text';
 import { Loaded, Section, Status, Time } from '../ui';
+import { endpointOf } from './webhook_name';
+import { TestResult } from './webhook_test';
 
 const WEBHOOKS = '/v2/tailnet/-/webhooks';
 const FORMATS: [string, string][] = [
@@ -32,24 +35,20 @@ const EVENTS = {
   'policy_file:read': 'policyUpdate accessRequested accessApproved accessDenied accessEnded',
 };
 
-/** Returns the name of an event as words, such as "Node key expired" for `nodeKeyExpired`. */
-function eventName(event: string) {
-  const text = event
-    .replace(/^category/, 'all')
-    .replace(/IP|[A-Z][a-z]+/g, (word) => ` ${word === 'IP' ? word : word.toLowerCase()}`);
-  return text[0].toUpperCase() + text.slice(1);
-}
+const eventName = (event: string) => titleOf(event.replace(/^category/, 'all'));
 
 const eventsThat = (areAllowed: boolean) =>
   Object.entries(EVENTS).flatMap(([scopes, events]) => (words(scopes).every(can) === areAllowed ? words(events) : []));
 
-/** The user, the path and the query of a URL can be a secret. */
-const hostOf = ({ endpointUrl }: Webhook) => /\/\/(?:[^/?#]*@)?([^/?#]*)/.exec(endpointUrl)?.[1] ?? '';
+/** Two webhooks can have the same URL. */
+const nameOf = ({ endpointId, endpointUrl }: Webhook) => `webhook ${endpointId} (${endpointOf(endpointUrl)})`;
 
 const COLUMNS = {
   Endpoint: (webhook: Webhook) => [
-    hostOf(webhook),
-    <small>{new Map(FORMATS).get(webhook.providerType) ?? webhook.providerType}</small>,
+    endpointOf(webhook.endpointUrl),
+    <small>
+      Webhook {webhook.endpointId}, {new Map(FORMATS).get(webhook.providerType) ?? webhook.providerType}
+    </small>,
   ],
   Events: (webhook: Webhook) => some(webhook.subscriptions.map(eventName), 3),
   Queue: ({ queuedEvents, paused }: Webhook) =>
@@ -89,34 +88,38 @@ export function Webhooks() {
 
 function actions(webhook: Webhook) {
   if (!can('webhooks') || eventsThat(false).some((event) => webhook.subscriptions.includes(event))) return null;
-  const [host, route] = [hostOf(webhook), path`/v2/webhooks/${webhook.endpointId}`];
+  const [name, route] = [nameOf(webhook), path`/v2/webhooks/${webhook.endpointId}`];
   const test = () => ({
-    title: `Test ${host}`,
-    content: <p>This adds a test event to the queue. The queue is empty once the endpoint has accepted it.</p>,
-    action: () => change(`POST ${route}/test`),
+    title: `Test ${name}`,
+    content: <p>This sends a test event, after the events that are already in the queue.</p>,
+    async action() {
+      await change(`POST ${route}/test`);
+      openDialog({ title: `Test of ${name}`, content: <TestResult route={route} /> });
+    },
   });
   const edit = () => ({
-    title: `Events for ${host}`,
+    title: `Events for ${name}`,
     submit: 'Save',
+    isEdit: true,
     fields: [eventsField(webhook.subscriptions)],
     async action(values: Values) {
       const [before, after] = [webhook.subscriptions, words(values.subscriptions)];
       const { subscriptions: current } = await call<Webhook>(`GET ${route}`);
-      await change(`PATCH ${route}`, { subscriptions: withDifference(current, before, after) });
+      await change(`PATCH ${route}`, { subscriptions: withEdit(current, before, after) });
     },
   });
   const rotate = () => ({
-    title: `Rotate the secret for ${host}`,
+    title: `Rotate the secret for ${name}`,
     content: <p>Future events will be signed with a new secret. Update your endpoint to use it.</p>,
     action: async () => showSecret('New secret', (await change<Webhook>(`POST ${route}/rotate`)).secret!),
   });
   const remove = () => ({
-    title: `Delete the webhook for ${host}`,
+    title: `Delete ${name}`,
     content: <p>This also deletes the events in its queue.</p>,
     action: () => change(`DELETE ${route}`),
   });
   const resume = () => ({
-    title: `Take over the webhook for ${host}`,
+    title: `Take over ${name}`,
     content: (
       <p>
         Its holder has left or has lost the right to its events. If you take it over, it gets a new secret, and sends
@@ -133,16 +136,8 @@ function actions(webhook: Webhook) {
     dialogItem('Rotate secret', rotate, { icon: RefreshCw }),
     dialogItem('Delete', remove, { icon: Trash2, isDestructive: true }),
   ];
-  return <Menu label={`Actions for ${host}`} items={items} />;
+  return <Menu label={`Actions for ${name}`} items={items} />;
 }
-
-/** Applies an edit to a list that another administrator may have changed. */
-const withDifference = (current: string[], before: string[], after: string[]) => [
-  ...new Set([
-    ...current.filter((event) => after.includes(event) || !before.includes(event)),
-    ...after.filter((event) => !before.includes(event)),
-  ]),
-];
 
 const eventsField = (events: string[]): Field => ({
   name: 'subscriptions',
@@ -156,11 +151,11 @@ const create = () => ({
   title: 'Create a webhook',
   fields: [
     { name: 'endpointUrl', label: 'URL', hint: 'For example, https://example.com/events.' },
-    { name: 'providerType', label: 'Format', options: FORMATS },
+    { name: 'providerType', label: 'Format', options: FORMATS, isOptional: true },
     eventsField(eventsThat(true).filter((event) => event.startsWith('category'))),
   ],
   async action({ endpointUrl, providerType, subscriptions }: Values) {
-    const body = { endpointUrl: endpointUrl.trim(), providerType, subscriptions: words(subscriptions) };
+    const body = { endpointUrl, providerType, subscriptions: words(subscriptions) };
     showSecret('Signing secret', (await change<Webhook>(`POST ${WEBHOOKS}`, body)).secret!);
   },
 });
