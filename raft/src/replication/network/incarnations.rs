@@ -44,6 +44,8 @@ struct Inner {
     checked: Mutex<BTreeMap<u64, Progress>>,
     /// Replicas whose last start has shown that its directory went back in time.
     rejected: Mutex<BTreeSet<u64>>,
+    /// Start of each replica that its accepted start has replaced. Its messages can arrive late.
+    replaced: Mutex<BTreeMap<u64, Progress>>,
     started_at: Instant,
     /// Replicas that an earlier start has seen, and that no call has found missing or restarted.
     presumed_running: Mutex<BTreeSet<u64>>,
@@ -64,6 +66,7 @@ impl Incarnations {
             disputes: Disputes::default(),
             checked: Mutex::default(),
             rejected: Mutex::default(),
+            replaced: Mutex::default(),
         }))
     }
 
@@ -193,14 +196,28 @@ impl Incarnations {
     /// Records the progress in a request, whose sender has `checked` that progress. Returns false
     /// if the sender's start is not accepted.
     pub(crate) fn admit(&self, from: u64, progress: Progress, checked: Option<Progress>) -> bool {
-        let continues = |known| checked == Some(known);
+        self.judge(from, progress, |known| checked == Some(known))
+    }
+
+    /// Returns true if a start is accepted, and records whether it has shown that it went back.
+    fn judge(
+        &self,
+        from: u64,
+        progress: Progress,
+        continues: impl FnOnce(Progress) -> bool,
+    ) -> bool {
+        // The lock keeps a concurrent message from replacing the known start meanwhile.
+        let mut replaced = self.0.replaced.lock();
+        let known = self.seen(from).filter(|known| !known.is_same_start(progress));
         let is_accepted = self.0.starts.observe(from, progress, continues);
+        replaced.extend(known.filter(|_| is_accepted).map(|known| (from, known)));
         // The first request of every start is refused, which proves nothing unless it is behind.
-        let is_behind = |known: Progress| {
+        let is_behind = known.is_some_and(|known| {
             progress.incarnation <= known.incarnation || progress.synced < known.synced
-        };
+        });
+        let is_late = replaced.get(&from).is_some_and(|earlier| earlier.is_same_start(progress));
         // A request of `cluster recover` says nothing about the directory.
-        if progress.incarnation != 0 && (is_accepted || self.seen(from).is_some_and(is_behind)) {
+        if progress.incarnation != 0 && (is_accepted || is_behind && !is_late) {
             self.note(from, is_accepted);
         }
         is_accepted
@@ -223,17 +240,16 @@ impl Incarnations {
 
     /// Records the progress in a successful response. Returns false if a later start is known.
     pub(crate) fn observe(&self, from: u64, progress: Progress) -> bool {
-        self.note(from, self.0.starts.observe(from, progress, |_| true))
+        self.judge(from, progress, |_| true)
     }
 
-    /// Records if the start of `replica` that sent a message was accepted, and returns that.
-    pub(crate) fn note(&self, replica: u64, is_accepted: bool) -> bool {
+    /// Records if the start of `replica` that sent a message was accepted.
+    pub(crate) fn note(&self, replica: u64, is_accepted: bool) {
         let mut rejected = self.0.rejected.lock();
         match is_accepted {
             true => rejected.remove(&replica),
             false => rejected.insert(replica),
         };
-        is_accepted
     }
 
     /// Returns true if the last start of `replica` has shown that its directory went back in time.
@@ -246,6 +262,7 @@ impl Incarnations {
         self.0.starts.forget(removed);
         self.0.disputes.forget(removed);
         self.0.checked.lock().retain(|id, _| !removed.contains(id));
+        self.0.replaced.lock().retain(|id, _| !removed.contains(id));
         self.0.rejected.lock().retain(|id| !removed.contains(id));
     }
 }
@@ -315,6 +332,17 @@ mod tests {
         };
         assert!(!is_reported(6, 53), "a normal restart");
         assert!(is_reported(5, 53) && is_reported(6, 40));
+    }
+
+    #[test]
+    fn a_late_message_of_the_previous_start_is_refused_but_not_reported() {
+        let disk = disk();
+        let own = start(&disk);
+        own.observe(2, KNOWN);
+        own.observe(2, Progress { incarnation: 2, nonce: 2, synced: 2 });
+        assert!(!own.admit(2, KNOWN, None) && !own.observe(2, KNOWN));
+        assert!(!own.is_rejected(2));
+        assert!(!own.observe(2, Progress { nonce: 7, ..KNOWN }) && own.is_rejected(2));
     }
 
     fn disk() -> Arc<dyn Engine> {
