@@ -53,11 +53,34 @@ pub(super) async fn register(State(control): State<Control>, Path(auth_id): Path
     let Ok(auth_id) = auth_id.parse::<AuthId>() else {
         return invalid_link();
     };
+    if let Some(page) = closed_login(&control, &auth_id).await {
+        return page.status(StatusCode::GONE);
+    }
     let program = program(&control);
     Page::new("Register this device")
         .text("Ask an administrator of this network to run:")
         .command(format!("{program} auth register --auth-id {auth_id} --user USERNAME"))
         .text("The device connects as soon as it is approved.")
+}
+
+/// Returns the page of a login that can no longer be approved.
+async fn closed_login(control: &Control, auth_id: &AuthId) -> Option<Page> {
+    let mut state = control.cluster().state();
+    if state.pending_login(auth_id.as_str()).is_none() {
+        // It may have started on another replica a moment ago.
+        state = control.cluster().linearizable().await.ok()?;
+    }
+    let again = "To get a new link, log in again on the device.";
+    Some(match state.pending_login(auth_id.as_str()) {
+        Some(login) if login.rejected => Page::new("This login was rejected")
+            .text("If that is a mistake, ask an administrator of this network.")
+            .text(again),
+        Some(login) if login.approved_node.is_some() => {
+            Page::new("This login was approved").text("You can close this page.")
+        }
+        Some(_) => return None,
+        None => Page::new("This link has expired").text(again),
+    })
 }
 
 /// Serves the page that a client opens for the check of an SSH login or of a sign-in to a web

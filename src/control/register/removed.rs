@@ -9,6 +9,9 @@ use hydrascale_types::tailcfg::RegisterResponse;
 use super::{Registration, answer};
 use crate::reply::Reply;
 
+const REJECTED: &str = "this login was rejected: if that is a mistake, ask an administrator, and \
+                        log in again";
+
 impl Registration {
     /// Returns true if the tailnet may see this request for an interactive login.
     pub(super) fn may_begin_login(&self, state: &State) -> bool {
@@ -41,6 +44,12 @@ impl Registration {
         };
         if !login.may_renew(state, &self.session.first.cluster().state()) {
             return Err(self.refuse_removed());
+        }
+        // A new link would put the device back into the list of pending logins.
+        let own =
+            state.pending_login(ended.as_str()).filter(|own| own.machine_key == login.machine);
+        if own.is_some_and(|own| own.rejected) {
+            return Ok(answer::refused(REJECTED));
         }
         self.begin(false).await
     }

@@ -100,20 +100,31 @@ async fn a_client_that_restarted_while_its_node_was_deleted_needs_no_login_after
 }
 
 #[tokio::test]
-async fn a_rejected_or_unknown_login_gives_a_new_url() {
+async fn a_rejected_login_is_told_so_and_an_unknown_one_gets_a_new_url() {
     let server = TestServer::start().await;
     let client = TestClient::new(1);
     let session = client.dial(&server).await;
     let begun = session.register(&client.register_request(json!({}))).await;
     let url = begun["AuthURL"].as_str().unwrap();
     let auth_id = url.rsplit_once('/').unwrap().1.to_owned();
-    server.cluster.ok(pb::RejectLogin { auth_id }).await;
+    let page = async || {
+        let (status, _, body) = server.get(&format!("/register/{auth_id}")).await;
+        (status.as_u16(), String::from_utf8_lossy(&body).into_owned())
+    };
+    let command = format!("hydrascale auth register --auth-id {auth_id} --user USERNAME");
+    assert!(page().await.1.contains(&command));
+
+    server.cluster.ok(pb::RejectLogin { auth_id: auth_id.clone() }).await;
+    let response = session.register(&client.register_request(json!({ "Followup": url }))).await;
+    assert!(response["Error"].as_str().unwrap().contains("rejected"), "{response}");
+    assert_eq!(server.cluster.state().pending_logins().count(), 1);
+    let (status, text) = page().await;
+    assert!(status == 410 && text.contains("rejected") && !text.contains(&command), "{text}");
+
     let unknown = format!("{SERVER_URL}/register/hskey-authreq-{}", "0".repeat(24));
-    for old in [url, &unknown] {
-        let response = session.register(&client.register_request(json!({ "Followup": old }))).await;
-        let new = response["AuthURL"].as_str().unwrap();
-        assert!(!new.is_empty() && new != old, "{response}");
-    }
+    let response = session.register(&client.register_request(json!({ "Followup": unknown }))).await;
+    let new = response["AuthURL"].as_str().unwrap();
+    assert!(!new.is_empty() && new != unknown, "{response}");
 }
 
 #[tokio::test]

@@ -167,14 +167,12 @@ async fn a_replica_that_lags_is_not_ready_and_says_by_how_much() {
 }
 
 #[tokio::test]
-async fn the_register_page_shows_the_command_for_valid_ids_only() {
+async fn the_register_page_has_no_command_for_an_unknown_or_invalid_id() {
     let server = TestServer::start().await;
-    let auth_id = "hskey-authreq-0123456789abcdef01234567";
-    let (status, _, body) = server.get(&format!("/register/{auth_id}")).await;
-    assert_eq!(status, StatusCode::OK);
+    let (status, _, body) = server.get("/register/hskey-authreq-0123456789abcdef01234567").await;
+    assert_eq!(status, StatusCode::GONE);
     let page = String::from_utf8(body.to_vec()).unwrap();
-    let command = format!("hydrascale auth register --auth-id {auth_id} --user USERNAME");
-    assert!(page.contains(&command), "{page}");
+    assert!(page.contains("expired") && !page.contains("auth register"), "{page}");
     for bad in ["hskey-authreq-0", "nodekey:00", "%3Cscript%3E"] {
         assert_eq!(server.get(&format!("/register/{bad}")).await.0, StatusCode::BAD_REQUEST);
     }
