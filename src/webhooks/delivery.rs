@@ -171,7 +171,7 @@ impl Delivery {
                     size = Size::Minimal;
                 }
                 failures += 1;
-                self.report(id, failures, &failure).await;
+                self.report(&state, id, failures, &failure).await;
                 self.drop_old_events(&state, id).await;
                 sleep(failure.pause(failures)).await;
                 continue;
@@ -204,10 +204,13 @@ impl Delivery {
         }
     }
 
-    async fn report(&self, id: u64, failures: u32, failure: &Failure) {
+    async fn report(&self, state: &State, id: u64, failures: u32, failure: &Failure) {
         self.metrics.failures.inc();
         tracing::debug!(webhook.id = id, error = %failure, "webhook request failed");
-        if failures >= ALARM_FAILURES && failures.is_power_of_two() && self.cluster.leads() {
+        // Someone waits for the result of a test.
+        let is_test = state.webhooks().queue(id).any(|event| event.kind() == EventKind::Test);
+        let is_due = (is_test || failures >= ALARM_FAILURES) && failures.is_power_of_two();
+        if is_due && self.cluster.leads() {
             let alarm = Alarm::new(FindingCode::WebhookFailing, &failure.to_string())
                 .with_remedy(&format!("fix the endpoint or run `webhooks delete {id}`"));
             self.cluster.raise_alarm(&failure_alarm(id), &alarm).await;
@@ -287,6 +290,12 @@ fn is_paused(state: &State, id: u64) -> bool {
 fn has_later_event(state: &State, id: u64, number: u64) -> bool {
     let mut queue = state.webhooks().queue(id);
     queue.any(|event| event.number > number && event.kind() != EventKind::EventsDropped)
+}
+
+/// Returns the reason why the requests of a webhook fail, if that has been reported.
+pub fn failure_of(state: &State, id: u64) -> Option<&str> {
+    let subject = failure_alarm(id);
+    state.alarms().find(|(raised, _)| *raised == subject).map(|(_, text)| text)
 }
 
 fn failure_alarm(id: u64) -> String {

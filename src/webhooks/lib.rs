@@ -13,7 +13,7 @@ mod transport;
 #[cfg(test)]
 mod tests;
 
-pub use self::delivery::Delivery;
+pub use self::delivery::{Delivery, failure_of};
 pub use self::destination::{DestinationError, Destinations};
 pub use self::metrics::WebhookMetrics;
 pub use self::options::{Field, SecretError, WebhookOptions};

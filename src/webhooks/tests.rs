@@ -23,6 +23,19 @@ use super::payload::{Names, sign};
 use super::transport::{Post, Reply, Transport, TransportError};
 
 #[tokio::test(start_paused = true)]
+async fn the_first_failure_of_a_test_event_is_reported() {
+    let senders = Senders::start().await;
+    let id = senders.webhook("a", WebhookProvider::Generic).await;
+    senders.answer(|_| Some(404));
+    senders.propose(Op::TestWebhook(pb::TestWebhook { id })).await;
+    senders.pass(2).await;
+    assert_eq!(senders.alarms(), ["webhook 1"]);
+    senders.answer(|_| Some(200));
+    senders.pass(5).await;
+    assert_eq!(senders.alarms().len(), 0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_endpoint_that_was_down_for_an_hour_gets_every_event_over_two_leader_changes() {
     let senders = Senders::start().await;
     senders.webhook("a", WebhookProvider::Generic).await;

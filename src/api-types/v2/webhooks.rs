@@ -70,6 +70,9 @@ pub struct WebhookJson {
     pub subscriptions: Vec<String>,
     /// Not part of Tailscale's API.
     pub queued_events: usize,
+    /// Why requests fail; reported at once for a test event. Not part of Tailscale's API.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<String>,
     /// Why no events are sent, and what to do. Not part of Tailscale's API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<String>,
