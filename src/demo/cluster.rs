@@ -16,6 +16,8 @@ use super::replica::{DemoReplica, POLL_INTERVAL};
 const USER: &str = "demo";
 /// Lifetime of the printed key.
 const KEY_LIFETIME: &str = "24h";
+/// Scopes of the first session in the console, which can also set up single sign-on and create tailnets.
+pub const FIRST_SESSION_SCOPES: [&str; 2] = ["all", "cluster:secrets"];
 /// Time for which an unused link to the console is valid.
 const LINK_LIFETIME: &str = "1h";
 
@@ -174,7 +176,8 @@ impl Demo {
     /// Returns a link that signs in to the console once.
     pub(super) async fn console_link(&mut self) -> anyhow::Result<String> {
         ensure!(self.running() >= self.majority(), NO_QUORUM);
-        let create = ["apikeys", "link", "--expiration", LINK_LIFETIME];
+        let scopes = FIRST_SESSION_SCOPES.join(",");
+        let create = ["apikeys", "link", "--expiration", LINK_LIFETIME, "--scope", &scopes];
         let created = self.query(&create).await?;
         Ok(text(&created, "url")?.to_owned())
     }

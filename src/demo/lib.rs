@@ -22,6 +22,7 @@ use tokio::task::JoinSet;
 
 pub use self::actions::Action;
 use self::cluster::Demo;
+pub use self::cluster::FIRST_SESSION_SCOPES;
 use self::dir::DemoDir;
 
 /// Maximum time until all replicas are ready.

@@ -84,7 +84,7 @@ pub(super) fn join_line(token: &str) -> String {
 async fn create_console_link(api: &ApiClient) -> anyhow::Result<String> {
     let request = CreateRequest {
         lifetime_ms: Some(LINK_LIFETIME_MS),
-        scopes: Some(["all", "cluster:secrets"].map(str::to_owned).into()),
+        scopes: Some(hydrascale_demo::FIRST_SESSION_SCOPES.map(str::to_owned).into()),
         ..CreateRequest::default()
     };
     Ok(api.send(CREATE_SIGN_IN_LINK.call([]), &request).await?.url)
