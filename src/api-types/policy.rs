@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 use crate::Method::{Get, Post, Put};
 use crate::Permission::{Read, Write};
 use crate::dry_run::DryRun;
-use crate::parameter::Kind::{Id, Text};
+use crate::parameter::Kind::{Count, Flag, Id, Text};
 use crate::parameter::{Parameter, header, path, query};
 use crate::schema::Time;
 use crate::{Endpoint, IdText, NoBody};
@@ -56,6 +56,11 @@ pub const EXPLAIN_POLICY: Endpoint<NoBody, ExplainResponse> =
 pub const LIST_ACCESS: Endpoint<NoBody, AccessResponse> =
     Endpoint::v1(Get, "/policy/access", Read(Policy), "policy.access")
         .openapi("listAccess", "List who can reach whom")
+        .parameters(&[
+            query("of", Text, "Node, user, group or tag at either end, or part of a selector."),
+            query("port", Count, "Port that is open."),
+            query("idle", Flag, "Also lists the rules that connect no hosts at present."),
+        ])
         .expensive();
 
 pub const PREVIEW_POLICY: Endpoint<PolicyRequest, Preview> =

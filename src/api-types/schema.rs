@@ -325,6 +325,7 @@ struct AccessList {
 }
 
 #[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
 struct AccessEntry {
     /// `default`, `acl`, `grant` or `ssh`.
     kind: String,
@@ -337,6 +338,10 @@ struct AccessEntry {
     owners: String,
     /// Postures of which a source must meet one.
     postures: Vec<String>,
+    /// True if one side has no hosts at present.
+    is_idle: Option<bool>,
+    /// True if the entry concerns the name in `of` only after an approved request.
+    needs_request: Option<bool>,
 }
 
 #[derive(ToSchema)]

@@ -110,21 +110,32 @@ impl Document {
 
     /// Returns [`Self::selectors`] with their positions.
     pub(super) fn located_selectors(&self) -> impl Iterator<Item = &LocatedSelector> {
+        self.selectors_by_section().map(|(_, located)| located)
+    }
+
+    /// Returns [`Self::located_selectors`] with the names of their sections.
+    pub(super) fn selectors_by_section(
+        &self,
+    ) -> impl Iterator<Item = (&'static str, &LocatedSelector)> {
+        let within = |section: &'static str| move |located| (section, located);
         let acls = self
             .acls
             .iter()
             .flatten()
             .flat_map(|acl| acl.src.iter().chain(acl.dst.iter().map(|(dst, _)| dst)));
-        let grants = self.grants.iter().flatten();
-        let ssh = self.ssh.iter().flatten();
-        let approvers = &self.auto_approvers;
-        acls.chain(grants.flat_map(|grant| grant.src.iter().chain(&grant.dst)))
-            .chain(ssh.flat_map(|rule| rule.src.iter().chain(&rule.dst)))
-            .chain(self.node_attrs.iter().flat_map(|entry| &entry.target))
-            .chain(self.names.tag_owners.values().flatten())
-            .chain(approvers.routes.iter().flat_map(|(_, owners)| owners))
-            .chain(&approvers.exit_node)
-            .chain(approvers.services.iter().flat_map(|(_, owners)| owners))
+        let grants =
+            self.grants.iter().flatten().flat_map(|grant| grant.src.iter().chain(&grant.dst));
+        let ssh = self.ssh.iter().flatten().flat_map(|rule| rule.src.iter().chain(&rule.dst));
+        let automatic = &self.auto_approvers;
+        let approvers = (automatic.routes.iter().flat_map(|(_, owners)| owners))
+            .chain(&automatic.exit_node)
+            .chain(automatic.services.iter().flat_map(|(_, owners)| owners));
+        acls.map(within("acls"))
+            .chain(grants.map(within("grants")))
+            .chain(ssh.map(within("ssh")))
+            .chain(self.node_attrs.iter().flat_map(|entry| &entry.target).map(within("nodeAttrs")))
+            .chain(self.names.tag_owners.values().flatten().map(within("tagOwners")))
+            .chain(approvers.map(within("autoApprovers")))
     }
 }
 
@@ -133,6 +144,8 @@ impl Document {
 pub struct Names {
     /// Users by group name (`group:…`).
     pub groups: BTreeMap<String, Vec<Text>>,
+    /// Line of each group's definition.
+    pub(super) group_lines: BTreeMap<String, u32>,
     /// Address or CIDR by host name.
     pub hosts: BTreeMap<String, IpNet>,
     /// Owners by tag (`tag:…`).

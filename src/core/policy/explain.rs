@@ -9,6 +9,7 @@ pub(crate) mod access;
 mod endpoint;
 mod evaluator;
 mod finding;
+mod groups;
 mod posture;
 mod question;
 mod reference;
@@ -22,9 +23,12 @@ pub use self::access::report::{
     AccessReport, HolderKind, ReportError, ReportQuery, ReportRow, Tenure, access_report,
     group_access,
 };
-pub use self::access::{AccessEnd, AccessEntry, AccessList, HostsReport, Owners, access};
+pub use self::access::{
+    AccessEnd, AccessEntry, AccessFilter, AccessList, HostsReport, Owners, access,
+};
 pub use self::endpoint::Endpoint;
 pub use self::finding::{Finding, Rulebook};
+pub use self::groups::{Group, Member, MemberSource, groups, provider_groups};
 pub use self::posture::{FailedCondition, FailedPosture};
 pub use self::question::{Connection, ExplainError, ExplainErrorReason, Part, Question};
 pub use self::reference::{Named, Reference, matching_users, only_user};

@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hydrascale_proto::state::v1::{PolicyReferences, ServiceReference};
 use hydrascale_state::{SERVICE_PREFIX, State};
+use hydrascale_types::UserId;
 use ipnet::IpNet;
 
 use super::document::Document;
 use super::selector::Selector;
+use crate::engine::Engine;
 use crate::node_table::policy_users::{PolicyUsers, local_name};
 
 /// Returns the references of a policy. One that this version cannot parse allows nothing, so it has
@@ -77,6 +79,17 @@ pub fn pending_email_matches(state: &State) -> BTreeSet<String> {
     let users = PolicyUsers::of(state);
     let tokens = document.iter().flat_map(user_tokens);
     tokens.filter_map(|token| Some(users.pending_match(token)?.email.clone())).collect()
+}
+
+impl Engine {
+    /// Returns the users whom a name in the policy matches now, but not in the engine `after`.
+    pub fn displaced_users(&self, after: &Self) -> BTreeSet<UserId> {
+        let displaced = |token: &String| {
+            let [old, new] = [self, after].map(|engine| engine.table().users.only_named(token));
+            old.filter(|_| old != new)
+        };
+        user_tokens(self.document()).filter_map(displaced).collect()
+    }
 }
 
 fn users(document: &Document) -> BTreeSet<String> {

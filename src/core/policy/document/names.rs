@@ -56,6 +56,7 @@ impl Decoder<'_> {
             }
             let users = self.group_members(member);
             self.names.groups.insert(name.clone(), users);
+            self.names.group_lines.insert(name.clone(), member.at.line);
         }
     }
 

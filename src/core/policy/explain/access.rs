@@ -5,6 +5,7 @@
 
 mod citation;
 mod entries;
+mod filter;
 mod hosts;
 mod list;
 mod permits;
@@ -12,15 +13,20 @@ pub(crate) mod region;
 pub(super) mod report;
 pub(crate) mod services;
 
+use hydrascale_state::State;
+use hydrascale_types::Timestamp;
+
 use self::entries::Entries;
+pub use self::filter::AccessFilter;
+use self::hosts::active_nodes;
 pub use self::list::{AccessEnd, AccessEntry, AccessList, HostsReport};
 pub use self::region::Owners;
-use hydrascale_state::State;
-
 use crate::Engine;
 
-/// Lists the access that the policy in force gives.
-pub fn access(state: &State) -> AccessList {
-    let engine = Engine::of(state);
-    AccessList::of(&Entries::of(&engine), engine.table())
+/// Lists the access that the policy gives at the time `now`. `engine` must be the engine of `state`.
+pub fn access(engine: &Engine, state: &State, filter: &AccessFilter, now: Timestamp) -> AccessList {
+    let active = active_nodes(engine, state, now);
+    let mut entries = Entries::of(engine, active.clone());
+    filter.apply(&mut entries, engine, state, &active);
+    AccessList::of(&entries, engine.table())
 }

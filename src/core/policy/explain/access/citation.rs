@@ -27,7 +27,11 @@ impl Engine {
                 services: Arc::new(flow.services),
                 owners: flow.owners,
             }));
-        let rules = if wanted.is_empty() { Entries::default() } else { Entries::of(self) };
+        let rules = if wanted.is_empty() {
+            Entries::default()
+        } else {
+            Entries::of(self, self.table.all())
+        };
         let mut cited = Entries::default();
         for Entry { origin, region } in &rules.list {
             for flow in wanted.iter().take_while(|_| !steps.is_exceeded()) {

@@ -13,6 +13,7 @@ use super::services::{Services, short_name};
 use crate::cost_limits::RuleId;
 use crate::engine::Engine;
 use crate::plan::term::TermNo;
+use crate::sets::node_set::NodeSet;
 
 /// Maximum number of entries: no person reads more.
 const ENTRIES_MAX: usize = 20_000;
@@ -34,6 +35,8 @@ pub(super) struct Origin {
     pub(super) dst: Arc<str>,
     /// Postures of which the sources meet one.
     pub(super) postures: Arc<[String]>,
+    /// True if it concerns the subject of a filter only after an approved request.
+    pub(super) needs_request: bool,
 }
 
 pub(super) struct Entry {
@@ -46,18 +49,21 @@ pub(super) struct Entries {
     pub(super) list: Vec<Entry>,
     /// True if a limit was reached.
     pub(super) is_cut: bool,
+    /// True if entries without a connection are listed too.
+    pub(super) lists_idle: bool,
     ranges: usize,
     effort: usize,
 }
 
 impl Entries {
-    pub(super) fn of(engine: &Engine) -> Self {
+    /// Returns the entries between these nodes, and through their routes.
+    pub(super) fn of(engine: &Engine, nodes: NodeSet) -> Self {
         let steps = Meter::new("access_steps", EFFORT_MAX as u64);
         let permits = Permit::all(engine, &steps);
         let mut reader = Reader {
             engine,
             steps: &steps,
-            hosts: HostResolver::new(engine, engine.table.all(), &steps),
+            hosts: HostResolver::new(engine, nodes, &steps),
             spellings: Spellings::of(engine.document()),
             postures: BTreeMap::new(),
             postures_by_term: BTreeMap::new(),
@@ -160,6 +166,7 @@ impl<'a> Reader<'a> {
                 src: self.spellings.get(selector).into(),
                 dst: Arc::clone(&dst_text),
                 postures: Arc::clone(shared),
+                needs_request: false,
             };
             steps.add(origin.src.len() + origin.dst.len());
             let region = Region {
@@ -197,7 +204,7 @@ mod tests {
                 "acls": [{"action": "accept", "src": ["*"], "dst": ["*:22"]}],
                 "grants": [{"src": ["*"], "dst": ["*"], "ip": ["80"]}]}"#,
         );
-        let entries = Entries::of(&Engine::of(&net.state)).list;
+        let entries = Entries::of(&Engine::of(&net.state), NodeSet::default()).list;
         assert!(Arc::ptr_eq(&entries[0].origin.postures, &entries[1].origin.postures));
     }
 }

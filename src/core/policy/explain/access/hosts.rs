@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hydrascale_types::Meter;
+use hydrascale_state::State;
+use hydrascale_types::{Meter, Timestamp};
 
 use super::permits::{Destination, Permit, named_term};
 use super::region::{Hosts, Owners};
@@ -15,6 +16,13 @@ use crate::sets::address_scope::AddressScope;
 use crate::sets::address_set::{AddressSet, Range};
 use crate::sets::node_set::NodeSet;
 use crate::sets::ranges::{everything, internet};
+
+/// Returns the nodes that can connect at the time `now`.
+pub(super) fn active_nodes(engine: &Engine, state: &State, now: Timestamp) -> NodeSet {
+    let at = state.effective_now(now);
+    let nodes = state.nodes().filter(|node| node.has_access(at) && !state.lock().locks_out(node));
+    NodeSet::of(nodes.filter_map(|node| engine.table.index(node.id)))
+}
 
 /// Reads hosts from the resolved terms of an engine, and keeps the results.
 pub(super) struct HostResolver<'a> {

@@ -29,6 +29,7 @@ pub struct AccessList {
 
 /// Access of each source to each other destination.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct AccessEntry {
     /// List that contains the rule.
     pub kind: RuleKind,
@@ -44,6 +45,12 @@ pub struct AccessEntry {
     pub owners: Owners,
     /// Postures of which a source must meet one; the sources are those that do at present.
     pub postures: Vec<String>,
+    /// True if the entry connects nothing at present, because one side has no hosts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_idle: bool,
+    /// True if the entry concerns the name in the filter only after an approved request.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_request: bool,
 }
 
 /// Sources or destinations of an entry.
@@ -77,7 +84,10 @@ impl AccessList {
             if bytes > BYTES_MAX || compared > OWNERS_MAX {
                 return list;
             }
-            let Some(region) = entry.region.trimmed(table) else {
+            let trimmed = entry.region.trimmed(table);
+            let is_idle = trimmed.is_none();
+            let Some(region) = trimmed.or_else(|| entries.lists_idle.then(|| entry.region.idle()))
+            else {
                 continue;
             };
             let mut end = |selector: &str, hosts: Arc<Hosts>| {
@@ -99,6 +109,8 @@ impl AccessList {
                 services: region.services.texts(),
                 owners: region.owners,
                 postures: entry.origin.postures.to_vec(),
+                is_idle,
+                needs_request: entry.origin.needs_request,
             };
             bytes += size(&entry.services) + size(&entry.postures);
             list.entries.push(entry);

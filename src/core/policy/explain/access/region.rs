@@ -149,6 +149,11 @@ impl Region {
         }
     }
 
+    /// Returns the region without any hosts.
+    pub(super) fn idle(&self) -> Self {
+        Self { src: Arc::default(), dst: Arc::default(), ..self.clone() }
+    }
+
     /// Returns the region without hosts that are in no pair; `None` if it has no connection.
     pub(super) fn trimmed(&self, table: &NodeTable) -> Option<Self> {
         let trimmed = Self {

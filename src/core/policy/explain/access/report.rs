@@ -15,14 +15,14 @@ use hydrascale_state::State;
 use hydrascale_types::{Meter, Timestamp};
 
 use self::holders::Holders;
+pub(super) use self::holders::includes_everyone;
 use self::rows::{Rows, SelectedPermit};
 use self::selection::Selection;
 pub use self::types::{AccessReport, HolderKind, ReportError, ReportQuery, ReportRow, Tenure};
-use super::hosts::HostResolver;
+use super::hosts::{HostResolver, active_nodes};
 use super::permits::{LOOKUP_STEPS, Permit};
 use super::region::{Hosts, Set as _};
 use crate::engine::Engine;
-use crate::sets::node_set::NodeSet;
 
 /// Maximum work of a report: a few seconds.
 const STEPS_MAX: u64 = 50_000_000;
@@ -69,8 +69,7 @@ fn report(
 ) -> Result<AccessReport, ReportError> {
     let steps = Meter::new("report_steps", STEPS_MAX);
     let at = state.effective_now(now);
-    let nodes = state.nodes().filter(|node| node.has_access(at) && !state.lock().locks_out(node));
-    let active = NodeSet::of(nodes.filter_map(|node| engine.table.index(node.id)));
+    let active = active_nodes(engine, state, now);
     let mut resolver = HostResolver::new(engine, active.clone(), &steps);
     let wanted = match &selection.destination {
         Some((_, hosts)) => resolver.all().intersection(hosts),

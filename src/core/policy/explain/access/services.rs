@@ -7,7 +7,7 @@ use hydrascale_types::tailcfg::PortRange;
 use super::super::rules::OpenPorts;
 use super::region::Set;
 use crate::plan::Caps;
-use crate::sets::ports::{TCP, UDP, protocol_name};
+use crate::sets::ports::{SCTP, TCP, UDP, protocol_name};
 
 /// Length in characters above which a text is replaced by its start and its hash.
 const NAME_CHARS_MAX: usize = 120;
@@ -86,6 +86,12 @@ impl Services {
     /// Returns true if a port of an IP protocol is open.
     pub fn allows(&self, protocol: u8, port: u16) -> bool {
         self.ports.get(&protocol).is_some_and(|ports| overlap(ports, &[(port, port)]))
+    }
+
+    /// Returns true if a port is open with any protocol. An SSH login counts as port 22.
+    pub(super) fn has_port(&self, port: u16) -> bool {
+        [TCP, UDP, SCTP].into_iter().any(|protocol| self.allows(protocol, port))
+            || port == 22 && self.names.iter().any(|name| name.starts_with("ssh:"))
     }
 
     /// Returns true if it includes a large part of all TCP ports, or SSH as root.

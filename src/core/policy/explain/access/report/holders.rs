@@ -9,6 +9,7 @@ use super::super::permits::{LOOKUP_STEPS, named_term};
 use super::super::region::Hosts;
 use super::REPORT;
 use super::selection::Selection;
+use crate::document::Names;
 use crate::engine::Engine;
 use crate::node_table::NodeTable;
 use crate::node_table::policy_users::PolicyUsers;
@@ -166,17 +167,7 @@ impl<'a> Holders<'a> {
     /// Returns the selected users whose next node a selector would include.
     fn people(&self, selector: &Selector, users: &PolicyUsers) -> Vec<UserId> {
         let names = &self.engine.document().names;
-        let pool = self.state.tailnet().and_then(|tailnet| tailnet.settings.ipv4_prefix);
-        let covers_pool = pool.is_some_and(|pool| {
-            let mut ends = [pool.network(), pool.broadcast()].into_iter();
-            ends.all(|end| names_address(selector, end.into(), names))
-        });
-        let is_everyone = covers_pool
-            || matches!(
-                selector,
-                Selector::Any | Selector::Auto(Autogroup::Member | Autogroup::DangerAll)
-            );
-        let mut people = match is_everyone {
+        let mut people = match includes_everyone(selector, names, self.state) {
             true => Vec::from_iter(self.users.iter().copied()),
             false => named_users(selector, names, users),
         };
@@ -187,4 +178,18 @@ impl<'a> Holders<'a> {
         people.retain(|user| self.users.contains(user));
         people
     }
+}
+
+/// Returns true if a selector would include the next node of every user.
+pub(crate) fn includes_everyone(selector: &Selector, names: &Names, state: &State) -> bool {
+    let pool = state.tailnet().and_then(|tailnet| tailnet.settings.ipv4_prefix);
+    let covers_pool = pool.is_some_and(|pool| {
+        let mut ends = [pool.network(), pool.broadcast()].into_iter();
+        ends.all(|end| names_address(selector, end.into(), names))
+    });
+    covers_pool
+        || matches!(
+            selector,
+            Selector::Any | Selector::Auto(Autogroup::Member | Autogroup::DangerAll)
+        )
 }
