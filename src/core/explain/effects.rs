@@ -66,6 +66,7 @@ pub struct Comparison {
     parts: Parts,
     has_magic_dns: [bool; 2],
     is_incomplete: bool,
+    now: Timestamp,
 }
 
 impl Comparison {
@@ -125,6 +126,7 @@ impl Comparison {
             parts,
             has_magic_dns: inputs.map(|input| DnsSettings::of(&config.dns, &input.state).magic_dns),
             is_incomplete: meter.is_exceeded(),
+            now: contexts[0].now,
         }
     }
 
@@ -156,6 +158,10 @@ impl Comparison {
     /// Returns each part of a netmap that changes, with its nodes. These exist in both states.
     pub fn netmap_parts(&self) -> impl Iterator<Item = (String, &BTreeSet<NodeId>)> {
         self.parts.0.iter().map(|(part, nodes)| (part.to_string(), nodes))
+    }
+
+    fn was_expired(&self, id: NodeId) -> bool {
+        self.inputs[0].state.node(id).is_some_and(|node| node.is_expired(self.now))
     }
 
     fn changes_groups(&self) -> bool {

@@ -1,5 +1,7 @@
 //! The effects that a person should confirm. A risk names the danger; the lists have the details.
 
+mod side_effects;
+
 use std::collections::BTreeSet;
 
 use hydrascale_policy::inbound::Services;
@@ -18,8 +20,8 @@ use super::{Risk, rules, ssh};
 
 /// Maximum number of nodes that a routine change disconnects: the devices of one person.
 const ROUTINE_NODES_MAX: usize = 5;
-/// DNS settings in which a mistake stops all lookups.
-const RESOLVER_SETTINGS: [&str; 2] = ["Resolvers", "FallbackResolvers"];
+/// DNS setting in which a mistake stops all lookups. Clients prefer their own to `FallbackResolvers`.
+const RESOLVER_SETTING: &str = "Resolvers";
 
 /// Code of a risk, with its text if the change has it.
 type Check = (&'static str, Option<String>);
@@ -33,6 +35,7 @@ impl View<'_> {
             ("open_tailnet", self.opens_tailnet().then(|| open.to_owned())),
             ("incomplete", self.is_incomplete().then(|| unknown.to_owned())),
         ];
+        all.extend(self.side_effects());
         all.extend(self.host_risks());
         all.extend(self.node_risks());
         all.extend(self.setting_risks());
@@ -190,7 +193,7 @@ impl View<'_> {
             return Some("MagicDNS is turned off, so the names of all nodes stop resolving");
         }
         let changes_resolvers = self.all.parts.0.iter().any(|(part, nodes)| {
-            matches!(part, Part::Dns(name) if RESOLVER_SETTINGS.contains(&name.as_str()))
+            matches!(part, Part::Dns(name) if name == RESOLVER_SETTING)
                 && 2 * nodes.len() > self.reader.states[0].node_count()
         });
         changes_resolvers.then_some("most nodes switch to different DNS resolvers")
