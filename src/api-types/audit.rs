@@ -20,7 +20,7 @@ pub const LIST_AUDIT_RECORDS: Endpoint<NoBody, RecordsResponse> =
     Endpoint::v1(Get, "/audit", Read(Audit), "audit.list")
         .openapi("listAuditRecords", "List audit records, newest first")
         .parameters(&[
-            query("actor", Text, "Part of the actor."),
+            query("actor", Text, "Name, email address or ID of a user, or else part of the actor."),
             query("action", Text, "Part of the action."),
             query("target", Text, "Part of the target, or a value of `object`."),
             query("object", Text, "Object that was changed, such as `node 7`, `user 2` or `group:ops`, or its current or former name."),
@@ -33,6 +33,30 @@ pub const LIST_AUDIT_RECORDS: Endpoint<NoBody, RecordsResponse> =
             query("limit", Count, "Size of the page: 100 by default, at most 1000."),
         ])
         .expensive();
+
+pub const LIST_AUDIT_ACTORS: Endpoint<NoBody, ActorsResponse> =
+    Endpoint::v1(Get, "/audit/actor", Read(Audit), "audit.list_actors")
+        .openapi("listAuditActors", "List up to 200 actors of the audit log, people first")
+        .parameters(&[query(
+            "search",
+            Text,
+            "Part of the actor or of its description, in any case.",
+        )])
+        .expensive();
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct ActorsResponse {
+    pub actors: Vec<AuditActor>,
+}
+
+/// A person with all of their sign-ins and keys, or another actor.
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct AuditActor {
+    /// Value for the filter `actor`, and for an undo.
+    pub actor: String,
+    /// Name and email address of a person; empty for another actor.
+    pub description: String,
+}
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct RecordsResponse {

@@ -18,6 +18,7 @@ pub mod dns;
 pub mod dry_run;
 mod endpoint;
 pub mod enforcement;
+pub mod groups;
 pub mod health;
 mod id;
 pub mod inventory;

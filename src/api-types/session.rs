@@ -63,6 +63,9 @@ pub struct SessionResponse {
     /// Name of the tailnet, unless it is the first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tailnet: Option<String>,
+    /// `suspended` or `deleted`; absent for a tailnet that is active.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tailnet_state: Option<String>,
     /// True if the cluster has several tailnets, and the caller can list them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sees_tailnets: bool,

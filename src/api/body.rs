@@ -103,7 +103,29 @@ fn invalid_body(error: &serde_json::Error, path: &str) -> ApiError {
     let parts: Vec<&str> = [Some("body"), path, missing].into_iter().flatten().collect();
     // Both can contain text of the caller, and the location is logged.
     let location = format!("{:.128}", parts.join("."));
-    ApiError::bad_request(format!("invalid body: {text:.512}")).at(location)
+    let problem = match (error.is_data(), text.rsplit_once(" at line ")) {
+        (true, Some((problem, _))) => plain_problem(problem),
+        (false, _) | (true, None) => text.clone(),
+    };
+    ApiError::bad_request(format!("invalid body: {problem:.512}")).at(location)
+}
+
+/// Replaces serde's words for a value of the wrong kind, which name the types of Rust.
+fn plain_problem(problem: &str) -> String {
+    let expected = problem.rsplit_once(", expected ").filter(|_| problem.starts_with("invalid "));
+    let kind = match expected.map(|(_, kind)| kind) {
+        Some("u8") => "a whole number from 0 to 255",
+        Some("u16") => "a whole number from 0 to 65535",
+        Some("u32") => "a whole number from 0 to 4294967295",
+        Some("u64" | "usize") => "a whole number, 0 or more",
+        Some("i32" | "i64") => "a whole number",
+        Some("a sequence") => "a list",
+        Some("a boolean") => "true or false",
+        Some(kind) if kind == "a map" || kind.starts_with("struct ") => "an object",
+        Some(kind) => kind,
+        None => return problem.to_owned(),
+    };
+    format!("the value must be {kind}")
 }
 
 /// Query parameters of a request; of a repeated name, the first value counts.

@@ -10,7 +10,7 @@ use hydrascale_proto::state::v1::caller::Credential;
 use hydrascale_proto::state::v1::{self as pb, Interface, OauthClientRow, OauthTokenRow, Rank};
 use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::{ApiKey, Authority, Entity, State, User, UserRole};
-use hydrascale_types::UserId;
+use hydrascale_types::{Timestamp, UserId};
 
 use super::additional::Operator;
 use super::error::{ApiError, ErrorKind};
@@ -136,6 +136,13 @@ impl Caller {
 
     pub(super) const fn rights(&self) -> Rights {
         self.authority.rights
+    }
+
+    /// Returns the rights that the caller has in another state; `None` if its credential does not
+    /// work there.
+    pub(super) fn rights_in(&self, state: &State, now: Timestamp) -> Option<Rights> {
+        let is_valid = self.entity.as_ref().is_none_or(|entity| state.is_active(entity, now));
+        Some(Authority::of_caller(state, self.credential.as_ref()).filter(|_| is_valid)?.rights)
     }
 
     /// Returns true for the token of an OAuth client that can give only certain tags.

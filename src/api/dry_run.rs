@@ -7,8 +7,10 @@
 //! ```
 
 mod changes;
+mod dns;
 mod mistakes;
 mod outcome;
+mod risks;
 mod summary;
 
 use axum::Json;

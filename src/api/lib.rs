@@ -106,6 +106,7 @@ fn v1_routes() -> Routes {
         .merge(v1::session::routes())
         .merge(v1::member::routes())
         .merge(v1::audit::routes())
+        .merge(v1::groups::routes())
         .merge(v1::undo::routes())
         .merge(v1::users::routes())
         .merge(v1::creators::routes())

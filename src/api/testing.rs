@@ -161,8 +161,17 @@ impl TestTailnet {
     /// Creates a user with a node, which is registered with a new pre-auth key.
     pub async fn node(&mut self, user: &str, hostname: &str, tags: &[&str]) {
         let created = self.ok("POST", "/user", json!({ "name": user })).await;
+        let user_id = created["user"]["id"].as_str().unwrap().parse().unwrap();
+        let registration = self.registration(user_id, tags).await;
+        self.devices += 1;
+        let hostinfo_json = json!({ "Hostname": hostname }).to_string().into();
+        self.cluster.ok(RegisterNode { hostinfo_json, ..registration }).await;
+    }
+
+    /// Returns the registration of the next device, with a new pre-auth key of a user.
+    pub async fn registration(&self, user_id: u64, tags: &[&str]) -> RegisterNode {
         let body = json!({
-            "user": created["user"]["id"], "aclTags": tags,
+            "user": user_id.to_string(), "aclTags": tags,
             "expiration": self.after(Duration::from_secs(3600)),
         });
         let key = self.ok("POST", "/preauthkey", body).await;
@@ -172,13 +181,7 @@ impl TestTailnet {
             prefix: secret.prefix().to_owned(),
             secret_hash: secret.hash(&PEPPER).to_vec().into(),
         };
-        self.devices += 1;
-        self.cluster
-            .ok(RegisterNode {
-                hostinfo_json: json!({ "Hostname": hostname }).to_string().into(),
-                ..registration_with(self.devices, self.devices + 100, proof)
-            })
-            .await;
+        registration_with(self.devices + 1, self.devices + 101, proof)
     }
 
     /// Starts the interactive login of a new device.
@@ -208,7 +211,12 @@ impl TestTailnet {
 
 /// Signs a user in, and returns the key of the session.
 pub async fn session(tailnet: &TestTailnet, user: u8) -> String {
-    let secret = SecretText::from_random(SecretKind::ApiKey, [user; 6], &[user; 32]);
+    sign_in(tailnet, user, user).await
+}
+
+/// Like [`session`], with a key that is made from `seed`.
+pub async fn sign_in(tailnet: &TestTailnet, user: u8, seed: u8) -> String {
+    let secret = SecretText::from_random(SecretKind::ApiKey, [seed; 6], &[seed; 32]);
     let id = secret.prefix().to_owned();
     let start = StartCliLogin { id: id.clone(), user_id: Some(user.into()), ..Default::default() };
     tailnet.propose(start).await;

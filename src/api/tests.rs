@@ -1,11 +1,13 @@
 //! Tests beyond the golden cases: API keys, consistency, unusual bodies, cluster routes.
 
+mod actors;
 mod authority;
 mod bad_input;
 mod console;
 mod decisions;
 mod downloads;
 mod dry_run;
+mod groups;
 mod headplane;
 mod lagging;
 mod least_privilege;
@@ -15,6 +17,7 @@ pub(crate) mod permissions;
 mod policy;
 mod presence;
 mod prune;
+mod risks;
 pub(crate) mod scopes;
 mod stale;
 mod tags;

@@ -1,6 +1,7 @@
 //! Handlers of the REST API v1, one module per resource.
 
 pub(crate) mod access;
+mod actor;
 pub(crate) mod apikeys;
 mod attributes;
 pub(crate) mod audit;
@@ -11,6 +12,7 @@ pub(crate) mod confirmations;
 pub(crate) mod creators;
 pub(crate) mod device_approval;
 pub(crate) mod dns;
+pub(crate) mod groups;
 pub(crate) mod health;
 pub(crate) mod holders;
 pub(crate) mod inventory;

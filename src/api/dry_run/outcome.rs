@@ -6,14 +6,15 @@ use hydrascale_api_types::Permission::{Undo, Write};
 use hydrascale_api_types::dry_run::DryRun;
 use hydrascale_cluster::{Limit, Sandbox};
 use hydrascale_explain::effects::{Comparison, Risk};
+use hydrascale_netmap::dns::DnsSettings;
 use hydrascale_netmap::{NetmapConfig, NetmapInput};
 use hydrascale_proto::state::v1::AuditRow;
 use hydrascale_state::rights::Area;
 use hydrascale_state::{Authority, State};
 use serde_json::{Value, json};
 
-use super::changes;
 use super::summary::Summary;
+use super::{changes, dns, risks};
 use crate::call::{Call, StateCopy};
 use crate::v1::holders::stop_risk;
 
@@ -74,14 +75,17 @@ impl Outcome {
     /// Returns the part that the caller may read. `body` is the handler's response, which can have
     /// a secret.
     pub(crate) fn describe(&self, call: &Call, body: Value) -> DryRun {
+        let states = self.states.each_ref().map(|state| &**state);
         let mut effects = self.comparison.effects(&self.reader);
+        effects.risks.splice(..0, risks::own_access(call, states));
+        effects.risks.extend(risks::unnamed_deletion(call, states, &self.records));
         if !self.is_settled {
             effects.incomplete = true;
             let text = "The change causes more follow-up work than a dry run can show.".to_owned();
             effects.risks.push(Risk { code: "incomplete".to_owned(), text });
         }
         if matches!(call.route().permission, Write(Area::Users) | Undo) {
-            effects.risks.extend(stop_risk(call, &self.states[0], &self.states[1]));
+            effects.risks.extend(stop_risk(call, states[0], states[1]));
         }
         if effects.incomplete {
             call.count_limit(Limit::DryRunWork);
@@ -95,6 +99,10 @@ impl Outcome {
             notes.extend(warnings.filter_map(Value::as_str).map(str::to_owned));
             notes.extend(self.kept_approvals.clone());
         }
+        if matches!(call.route().permission, Write(Area::Dns)) {
+            let config = call.streams().config();
+            notes.extend(dns::notes(&states.map(|state| DnsSettings::of(&config.dns, state))));
+        }
         let (changes, more_changes) = changes::readable(call, &self.records);
         let response = (needed.is_some() && !is_hidden).then_some(body);
         // Effects name settings without their values. Other fields can have times and random IDs.
@@ -103,7 +111,6 @@ impl Outcome {
         let replaced = Vec::from_iter(settings.map(|change| [&change.field, &change.before]));
         let covered = json!([effects.fingerprint, replaced, response]).to_string();
         let fingerprint = blake3::hash(covered.as_bytes()).to_string();
-        let states = self.states.each_ref().map(|state| &**state);
         let summary = Summary { reader: &call.caller().read_authority(), states }.lines(&changes);
         DryRun { effects, changes, summary, more_changes, notes, fingerprint, response }
     }

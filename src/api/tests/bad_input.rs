@@ -92,3 +92,19 @@ async fn a_host_as_ssh_source_is_refused_with_a_remedy() {
         assert!(answer.to_string().contains("give a single host a tag"), "{answer}");
     }
 }
+
+#[tokio::test]
+async fn a_value_of_the_wrong_kind_is_described_without_the_words_of_the_parser() {
+    let tailnet = TestTailnet::new().await;
+    for (path, body, expected) in [
+        ("/apikey", json!({"lifetimeMs": -1}), "must be a whole number, 0 or more"),
+        ("/apikey", json!({"lifetimeMs": 1.5}), "must be a whole number, 0 or more"),
+        ("/apikey", json!({"scopes": "all"}), "must be a list"),
+        ("/user", json!({"name": 5}), "must be a string"),
+    ] {
+        let (status, error) = tailnet.call("POST", path, Some(body)).await;
+        let text = error.to_string();
+        assert!(status == 400 && text.contains(expected), "{text}");
+        assert!(!text.contains("u64") && !text.contains("column"), "{text}");
+    }
+}

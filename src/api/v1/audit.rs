@@ -1,4 +1,6 @@
-//! Route `GET /audit`.
+//! Routes under `/audit`.
+
+mod actors;
 
 use hydrascale_api_types::NoBody;
 use hydrascale_api_types::audit::{self as endpoints, AuditRecord, AuditResult, RecordsResponse};
@@ -6,10 +8,11 @@ use hydrascale_proto::state::v1::AuditRow;
 use hydrascale_state::{AuditHistory, State};
 use hydrascale_types::Timestamp;
 
+use super::actor::Actor;
 use crate::blocking::run_blocking;
 use crate::body::Params;
 use crate::call::Call;
-use crate::error::{ApiError, ApiResult};
+use crate::error::{ApiError, ApiResult, ErrorKind};
 use crate::routes::{Path, Routes};
 
 /// Default number of records in a page.
@@ -18,7 +21,9 @@ const LIMIT: usize = 100;
 const LIMIT_MAX: usize = 1000;
 
 pub(crate) fn routes() -> Routes {
-    Routes::default().serve(endpoints::LIST_AUDIT_RECORDS, list)
+    Routes::default()
+        .serve(endpoints::LIST_AUDIT_RECORDS, list)
+        .serve(endpoints::LIST_AUDIT_ACTORS, actors::list)
 }
 
 /// Lists records, the newest first; with `after`, the oldest first.
@@ -40,12 +45,33 @@ fn build_page(state: &State, params: &Params) -> ApiResult<RecordsResponse> {
         Some(after) => Box::new(log.after(after).take_while(|row| row.id < before)),
         None => Box::new(log.before(before)),
     };
-    let about_object = rows.filter(build_object_filter(state, params));
+    let by_actor = rows.filter(build_actor_filter(state, params)?);
+    let about_object = by_actor.filter(build_object_filter(state, params));
     let mut found = about_object.map(AuditRecord::new).filter(build_filter(params)?);
     let records: Vec<AuditRecord> = found.by_ref().take(limit).collect();
     let last = records.last().filter(|_| found.next().is_some());
     let next = last.map(|record| record.id.clone());
     Ok(RecordsResponse { records, next, object: params.text("object").map(str::to_owned) })
+}
+
+/// Returns the condition `actor`. A person matches under all of their names, and another text as a
+/// substring.
+fn build_actor_filter(state: &State, params: &Params) -> ApiResult<impl Fn(&&AuditRow) -> bool> {
+    let text = params.text("actor").map(str::trim);
+    let person = match text.map(|text| Actor::find(state, text)) {
+        Some(Ok(person @ Actor::Person { .. })) => Some(person),
+        Some(Err(error)) if error.kind() != ErrorKind::NotFound => {
+            return Err(error.at("query.actor"));
+        }
+        Some(Ok(Actor::Named(_)) | Err(_)) | None => None,
+    };
+    Ok(move |row: &&AuditRow| {
+        let recorded = row.entry.as_ref().map_or("", |entry| &entry.actor);
+        match &person {
+            Some(person) => person.matches(recorded),
+            None => text.is_none_or(|part| recorded.contains(part)),
+        }
+    })
 }
 
 /// Returns the conditions `object` and `target`, which need the search index of the stored rows.
@@ -61,7 +87,7 @@ fn build_object_filter(state: &State, params: &Params) -> impl Fn(&&AuditRow) ->
     }
 }
 
-/// Returns the other conditions of the query. `actor` and `action` match substrings.
+/// Returns the other conditions of the query. `action` matches a substring.
 fn build_filter(params: &Params) -> ApiResult<impl Fn(&AuditRecord) -> bool> {
     let result = match params.text("result") {
         None => None,
@@ -76,12 +102,10 @@ fn build_filter(params: &Params) -> ApiResult<impl Fn(&AuditRecord) -> bool> {
     let since: Option<Timestamp> = params.parsed("since", "a time in RFC 3339")?;
     let until: Option<Timestamp> = params.parsed("until", "a time in RFC 3339")?;
     Ok(move |record: &AuditRecord| {
-        let has = |name, text: &str| params.text(name).is_none_or(|part| text.contains(part));
         Some(record.time) >= since
             && until.is_none_or(|until| record.time <= until)
             && result.is_none_or(|result| record.result == result)
             && params.text("source").is_none_or(|source| record.source == source)
-            && has("actor", &record.actor)
-            && has("action", &record.action)
+            && params.text("action").is_none_or(|part| record.action.contains(part))
     })
 }

@@ -161,9 +161,11 @@ async fn offboard(
         hand_over: body.hand_over,
         successor_id: successor.transpose()?.or_else(|| own.map(|id| id.0)),
     };
-    let end = op.end.join(" ");
-    let hand_over = op.hand_over.join(" ");
-    call.extend_target(&format!("end [{end}], hand over [{hand_over}]"));
+    for (verb, entities) in [("revoke", &op.end), ("hand over", &op.hand_over)] {
+        if !entities.is_empty() {
+            call.extend_target(&format!("{verb} {}", entities.join(" ")));
+        }
+    }
     let mentions = permissions(&call, &before).await?.mentions(user);
     call.propose(op).await?;
     let all = before

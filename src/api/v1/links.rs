@@ -184,12 +184,15 @@ impl Planner<'_> {
             ([], Some(other)) => {
                 let subject = other.provider_id.rsplit('/').next().unwrap_or_default();
                 Err(format!(
-                    "the user has no e-mail address; if {} is the same person, add --subject {subject}",
+                    "the user has no e-mail address; if {} is the same person, link with the subject {subject}",
                     other.audit_name()
                 ))
             }
+            ([], None) if email.is_empty() => {
+                Err("the user has no e-mail address: name the account by its subject".to_owned())
+            }
             ([], None) if !is_shared => Ok(None),
-            _ => Err("several users have this e-mail address: name the account with --subject"
+            _ => Err("several users have this e-mail address: name the account by its subject"
                 .to_owned()),
         }
     }

@@ -9,6 +9,7 @@ use hydrascale_proto::state::v1::{DeleteApiKey, RedeemSignInLink};
 use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::secret::SecretKind;
 
+use super::tailnets::inactivity;
 use crate::body::parse_id;
 use crate::call::Call;
 use crate::credential::new_secret;
@@ -55,6 +56,7 @@ async fn get(call: Call, _: Path<0>, _: NoBody) -> ApiResult<SessionResponse> {
         time: call.now(),
         permissions: caller.rights().without(without_effect).scopes(),
         tailnet: state.entry().map(|entry| entry.name.clone()),
+        tailnet_state: inactivity(&state).map(str::to_owned),
         sees_tailnets: call.is_operator()
             || lists_tailnets && !state.additional_tailnets().is_empty(),
         actor: caller.name.clone(),

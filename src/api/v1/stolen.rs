@@ -28,7 +28,7 @@ fn describe(call: &Call, before: &State, device: MachineKey) -> StolenResponse {
         let warning = match after.nodes_by_machine(device).next() {
             Some(_) => {
                 "the device can log in again, because it has a node that you cannot delete: ask \
-                 an administrator to run `nodes delete --stolen` for that node"
+                 an administrator to delete that node as stolen"
             }
             None => {
                 "the device can log in again, because the cluster's upgrade is not finished: see \

@@ -260,11 +260,7 @@ fn describe(call: &Call, state: &State) -> TailnetJson {
         TailnetId::FIRST => (FIRST_TAILNET_NAME, call.server_url().to_owned()),
         _ => (entry.name.as_str(), tailnet_url(call.server_url(), &entry.name)),
     };
-    let condition = match (state.is_deleted(), entry.suspended) {
-        (true, _) => "deleted",
-        (false, true) => "suspended",
-        (false, false) => "active",
-    };
+    let condition = inactivity(state).unwrap_or("active");
     let mut findings = Vec::from_iter(alarm_findings(state).filter(|_| !state.is_first()));
     findings.extend(storage_warning(state));
     findings.extend(key_scopes_warning(state));
@@ -304,4 +300,10 @@ fn rules_of(provider: &TailnetProvider) -> ProviderRules {
         roles: provider.roles.iter().map(role).collect(),
         scim: !provider.scim_token_hash.is_empty(),
     }
+}
+
+/// Returns `deleted` or `suspended` for a tailnet whose nodes have no access.
+pub(super) fn inactivity(state: &State) -> Option<&'static str> {
+    let is_suspended = state.entry().is_some_and(|entry| entry.suspended);
+    state.is_deleted().then_some("deleted").or_else(|| is_suspended.then_some("suspended"))
 }

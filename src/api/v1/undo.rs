@@ -1,6 +1,5 @@
 //! Routes that undo changes. Each one selects changes in the journal and passes them to [`revert`].
 
-mod actor;
 mod deleted;
 mod plan;
 mod reasons;

@@ -308,7 +308,7 @@ async fn list(
     if let Some(name) = &filter.group {
         let all = groups::fetch(context.api()?).await?;
         let group = GROUPS.find(&all, name)?;
-        users.retain(|user| group.contains(user));
+        users.retain(|user| groups::contains(group, user));
     }
     let mut table = Table::new(match spelling {
         Spelling::Current => &["ID", "Name", "Username", "Email", "Created"],

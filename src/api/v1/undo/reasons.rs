@@ -9,10 +9,10 @@ use hydrascale_types::{NodeId, Timestamp};
 pub(super) fn of_added_node(state: &State, node: &Node) -> KeptChange {
     let reason = match state.node(node.id) {
         Some(_) => {
-            "this actor added it, and it keeps its access: if you do not trust it, run `nodes delete --stolen`"
+            "this actor added it, and it keeps its access: if you do not trust it, delete it as stolen"
         }
         None => {
-            "this actor added it, so it stays deleted: if you trust it, use `nodes restore` or a later --since"
+            "this actor added it, so it stays deleted: if you trust it, restore it from the deleted nodes"
         }
     };
     KeptChange {

@@ -7,9 +7,9 @@ use hydrascale_proto::state::v1::{AuditEntry, FieldKind, JournalRow};
 use hydrascale_state::{Node, State};
 use hydrascale_types::Timestamp;
 
-use super::actor::{Activity, Actor};
 use super::reasons;
 use crate::error::{ApiError, ApiResult};
+use crate::v1::actor::{Activity, Actor};
 
 /// Maximum number of listed records that cannot be undone. A program may create keys all day.
 const PERMANENT_MAX: usize = 200;
@@ -110,7 +110,7 @@ fn uncovered_records(
     if unlisted > 0 {
         listed.push(KeptChange {
             subject: format!("{unlisted} older record{}", if unlisted == 1 { "" } else { "s" }),
-            reason: "`audit list --actor` shows them".to_owned(),
+            reason: "the audit log lists them under this actor".to_owned(),
         });
     }
     listed

@@ -23,7 +23,7 @@ pub(super) async fn run(user: &UserJson, context: &mut Context<'_, '_>) -> anyho
     let api = context.api()?;
     match groups::fetch(api).await {
         Ok(all) => {
-            let own = all.iter().filter(|group| group.contains(user));
+            let own = all.iter().filter(|group| groups::contains(group, user));
             section.add("Groups", own.map(|group| &group.name));
         }
         Err(error) => section.add("Groups", [format!("unknown: {error:#}")]),

@@ -1,10 +1,12 @@
-//! Credential or person whose changes are undone.
+//! Credential or person whose changes are listed or undone.
 //!
 //! The audit log and the journal name an actor as `caller.rs` does. That text still identifies a
 //! credential that was deleted, and an operator's credential, which belongs to another tailnet.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use hydrascale_policy::explain::matching_users;
 use hydrascale_proto::state::v1::CreatorRow;
 use hydrascale_state::{Entity, Node, State, User};
 use hydrascale_types::Timestamp;
@@ -22,13 +24,24 @@ const CREATIONS: [&str; 4] =
 pub(super) enum Actor {
     /// Credential or other caller, such as `API key 0123456789ab` or `local socket`.
     Named(String),
-    /// User, with the API keys and sessions that act as this user.
-    Person { id: u64, name: String },
+    /// User, with the API keys and sessions that act as this user. `accounts` are the names that a
+    /// sign-in has before its user is known.
+    Person { id: u64, name: String, accounts: Vec<String> },
 }
 
 impl Actor {
     /// Finds the actor that a request names. Credentials come first, because users choose their names.
     pub(super) fn find(state: &State, text: &str) -> ApiResult<Self> {
+        let is_account = |user: &Arc<User>| accounts_of(user).any(|account| account == text);
+        let signed_in = user_of(text).filter(|_| !is_lasting_key(state, text));
+        if let Some(id) = signed_in {
+            return Self::find_person(state, &format!("id:{id}")).or_else(|_| {
+                Ok(Self::Person { id, name: format!("user {id}"), accounts: Vec::new() })
+            });
+        }
+        if text.contains('@') && state.users().any(is_account) {
+            return Self::find_person(state, text);
+        }
         let entity = text.parse::<Entity>().ok();
         let stored =
             entity.filter(|entity| !matches!(entity, Entity::User(_))).and_then(|entity| {
@@ -47,19 +60,18 @@ impl Actor {
     }
 
     fn find_person(state: &State, text: &str) -> ApiResult<Self> {
-        let marked = text.strip_prefix("user:").or_else(|| text.strip_prefix("id:"));
-        let name = marked.or_else(|| text.strip_prefix("name:")).unwrap_or(text);
-        let id = marked.unwrap_or(text).parse::<u64>().ok();
-        let can_be_name = !name.is_empty() && (marked.is_none() || id.is_none());
-        let person = |user: &User| {
-            let has_name = user.name == name
-                || name.strip_suffix('@').is_some_and(|bare| !bare.is_empty() && user.name == bare)
-                || user.email.eq_ignore_ascii_case(name);
-            let is_meant = id == Some(user.id.0) || can_be_name && has_name;
-            is_meant.then(|| Self::Person { id: user.id.0, name: user.audit_name() })
+        let reference = match text.strip_prefix("user:").or_else(|| text.strip_prefix("user ")) {
+            Some(id) if id.parse::<u64>().is_ok() => format!("id:{id}"),
+            Some(name) => format!("name:{name}"),
+            None => text.to_owned(),
         };
-        let deleted = state.deleted_users().filter_map(|user| person(&user.row));
-        let mut found = state.users().filter_map(|user| person(user)).chain(deleted);
+        let deleted = Vec::from_iter(state.deleted_users().map(|user| Arc::new(user.row)));
+        let users = matching_users(&reference, state.users().chain(&deleted));
+        let mut found = users.into_iter().map(|user| Self::Person {
+            id: user.id.0,
+            name: user.audit_name(),
+            accounts: accounts_of(user).map(str::to_owned).collect(),
+        });
         match (found.next(), found.next()) {
             (Some(only), None) => Ok(only),
             (Some(one), Some(other)) => {
@@ -92,7 +104,7 @@ impl Actor {
 
     /// Returns true if this is the actor of a record. Only the start of the text counts, because a
     /// user can choose its end.
-    fn matches(&self, recorded: &str) -> bool {
+    pub(super) fn matches(&self, recorded: &str) -> bool {
         match self {
             Self::Named(name) if name.is_empty() => false,
             Self::Named(name) => [recorded, recorded.trim_start_matches(OPERATOR)]
@@ -101,7 +113,10 @@ impl Actor {
                 .any(|rest| {
                     rest.is_empty() || rest.starts_with(" of user ") || rest.starts_with(", uid ")
                 }),
-            Self::Person { id, .. } => user_of(recorded) == Some(*id),
+            Self::Person { id, accounts, .. } => match user_of(recorded) {
+                Some(user) => user == *id,
+                None => accounts.iter().any(|account| account == account_in(recorded)),
+            },
         }
     }
 }
@@ -162,8 +177,31 @@ impl Activity {
     }
 }
 
+/// Returns the verified address and the subject of a user's account at an identity provider.
+pub(super) fn accounts_of(user: &User) -> impl Iterator<Item = &str> {
+    let subject = user.issuer().and_then(|issuer| user.provider_id.strip_prefix(issuer));
+    let names = subject.map(|subject| [user.email.as_str(), subject.trim_start_matches('/')]);
+    names.into_iter().flatten().filter(|name| !name.is_empty())
+}
+
+/// Returns the address or the subject in the actor of a sign-in, such as `SUBJECT (ann)`.
+pub(super) fn account_in(actor: &str) -> &str {
+    actor.split_once(" (").map_or(actor, |(subject, _)| subject)
+}
+
+/// Returns true if an actor is an API key that was created as such, and not by a sign-in.
+fn is_lasting_key(state: &State, actor: &str) -> bool {
+    let Some((key, _)) = actor.split_once(" of user ") else { return false };
+    let mut entries = state.audit_log().before(u64::MAX).filter_map(|row| row.entry.as_ref());
+    state.api_keys().any(|own| !own.is_session && key.strip_prefix("API key ") == Some(&own.prefix))
+        || entries.any(|entry| {
+            ["apikey.create", "key.create"].contains(&entry.action.as_str())
+                && entry.target.split(',').next() == Some(key)
+        })
+}
+
 /// Returns the ID in `user 7 (ann)` or in `API key PREFIX of user 7 (ann)`.
-fn user_of(actor: &str) -> Option<u64> {
+pub(super) fn user_of(actor: &str) -> Option<u64> {
     let user = match actor.strip_prefix("API key ") {
         Some(key) => key.split_once(" of ")?.1,
         None => actor,
@@ -177,7 +215,7 @@ mod tests {
 
     #[test]
     fn a_person_is_not_confused_with_an_operator_or_with_a_chosen_name() {
-        let ann = Actor::Person { id: 1, name: String::new() };
+        let ann = Actor::Person { id: 1, name: String::new(), accounts: Vec::new() };
         assert!(ann.matches("API key abc of user 1 (ann)") && ann.matches("user 1 (ann)"));
         for other in [
             "API key abc of user 12 (bob)",
