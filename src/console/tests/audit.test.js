@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { ACTIONS, sentenceOf } from '../app/audit/sentence';
+import { fieldName, fieldValue } from '../app/audit/fields';
+import { ACTIONS, personOf, sentenceOf } from '../app/audit/sentence';
+import { readableTarget } from '../app/audit/target';
 import { isUndoable } from '../app/undo/undoable';
 
 const GOLDEN = 'tests/audit_sentences.txt';
@@ -93,4 +95,25 @@ test('undo is not offered for permanent, old or provisioned changes', () => {
     assert.ok(!isOffered({ action }), action);
   assert.ok(!isOffered({ time: '2026-01-02' }));
   assert.ok(!isOffered({ actor: 'scim:default' }));
+});
+
+test('stored numbers and empty lists are not shown raw', () => {
+  const shown = ([field, value]) => `${fieldName(field)} ${fieldValue(field, value)}`;
+  assert.deepEqual(
+    [
+      ['longest access in ms', '28800000'],
+      ['quota stored_bytes', '1048576'],
+      ['name', '1234'],
+    ].map(shown),
+    ['longest access 8 hours', 'quota stored bytes 1 MiB', 'name 1234'],
+  );
+  const target = (text) => readableTarget({ action: 'user.offboard', target: `user 2 (ann), ${text}`, changes: [] });
+  assert.equal(target('end [], hand over []'), 'user 2 (ann)');
+  assert.equal(target('end [all], hand over []'), 'user 2 (ann), revoke all');
+});
+
+test('the actor of each sign-in is the person', () => {
+  for (const recorded of ['API key 0a1b of user 2 (ann)', 'user 2 (ann)'])
+    assert.deepEqual(personOf(recorded), { actor: 'user:2', name: 'ann' });
+  assert.equal(personOf('operator: API key 0a1b of user 2 (ann)').actor, 'operator: API key 0a1b of user 2 (ann)');
 });

@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { parseFilter } from '../app/machines/filter';
-import { entriesOf, hasPort } from '../app/policy/access';
 import { diff, merge } from '../app/policy/diff';
 
 const machine = (id, givenName, fields) => ({
@@ -70,17 +69,4 @@ test('a merge keeps the changes of both sides, and reports those that overlap', 
   assert.deepEqual(merged('abcde', 'xbcde', 'abcey'), [...'xbcey']);
   assert.deepEqual(merged('abc', 'axc', 'ayc'), ['a', { mine: ['x'], theirs: ['y'] }, 'c']);
   assert.deepEqual(merged('ab', 'axb', 'ayb'), ['a', { mine: ['x'], theirs: ['y'] }, 'b']);
-});
-
-test('access is selected by node, user, tag, selector and port', () => {
-  const entry = { src: { selector: 'group:dev', hosts: 0 }, dst: { selector: 'tag:db', hosts: 1 } };
-  const list = { entries: [entry], hosts: [{ nodes: ['1'] }, { nodes: ['2'] }] };
-  const counts = ['laptop', 'alice@', 'tag:db', 'group:dev', 'old', 'x'].map(
-    (query) => entriesOf(list, query, MACHINES).length,
-  );
-  assert.deepEqual(counts, [1, 1, 1, 1, 0, 0]);
-  const allows = ['*', 'tcp:22', '20-30', 'ssh:root', '2', '23', 'icmp:*'].map((service) =>
-    hasPort({ services: [service] }, 22),
-  );
-  assert.deepEqual(allows, [true, true, true, true, false, false, false]);
 });

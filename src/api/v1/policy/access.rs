@@ -5,7 +5,6 @@ use hydrascale_api_types::policy::{AccessResponse, PolicyRequest, Preview};
 use hydrascale_cluster::attach_references;
 use hydrascale_policy::explain::{AccessFilter, access};
 use hydrascale_proto::state::v1::SetPolicy;
-use hydrascale_state::rights::{Area, Rights};
 use serde_json::Value;
 
 use super::validate;
@@ -22,10 +21,6 @@ pub(super) async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<AccessR
         port: params.parsed("port", "a number from 0 to 65535")?,
         includes_idle: params.flag("idle")?,
     };
-    // The result tells which nodes a name has, and which user has an address.
-    for area in [Area::Users, Area::Devices].into_iter().filter(|_| filter.name.is_some()) {
-        call.caller().require(Rights::read(area), "a filter by name")?;
-    }
     let input = call.netmap_input().await?;
     let now = call.now();
     let list = run_blocking(move || access(&input.engine, &input.state, &filter, now)).await?;

@@ -9,6 +9,7 @@ import { diff } from '../policy/diff';
 import { count, withoutControls } from '../text';
 import type { AuditRecord } from '../types';
 import { Badge, Button, Loaded, Message } from '../ui';
+import { fieldName, fieldValue } from './fields';
 import { type Mention, type Part, actorOf, partsOf, sentenceOf } from './sentence';
 
 /** Number of changes that are shown without a click. */
@@ -63,7 +64,8 @@ export function Changes({ record }: { record: AuditRecord }) {
       {changes.slice(0, isOpen ? undefined : CHANGES_SHOWN).map(({ object, field, before, after }) => (
         <span>
           {!hasOneObject && [partsOf(object, record).map(show), ': ']}
-          {field} {before && <del>{valueOf(field, before)}</del>} {after && <ins>{valueOf(field, after)}</ins>}
+          {fieldName(field)} {before && <del>{valueOf(field, before)}</del>}{' '}
+          {after && <ins>{valueOf(field, after)}</ins>}
         </span>
       ))}
       {!isOpen && hidden > 0 && (
@@ -77,7 +79,7 @@ export function Changes({ record }: { record: AuditRecord }) {
 }
 
 const valueOf = (field: string, value: string) =>
-  field === 'user' ? (lookUp({ kind: 'user', id: value }).name ?? value) : value;
+  field === 'user' ? (lookUp({ kind: 'user', id: value }).name ?? value) : fieldValue(field, value);
 
 function PolicyDiff(versions: { before: string; after: string }) {
   const [before, after] = [versions.before, versions.after].map((version) =>

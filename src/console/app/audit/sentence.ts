@@ -84,6 +84,12 @@ export function partsOf(text: string, record?: AuditRecord): Part[] {
 /** Returns the actor of a record. For the key of a user, that is the user. */
 export const actorOf = ({ actor }: AuditRecord) => partsOf(actor.replace(/^API key \S+ of (?=user )/, ''));
 
+/** Returns the value that selects the actor as the page shows it, and its name: a user, whatever the key. */
+export function personOf(recorded: string) {
+  const [, id, name] = /^(?:API key \S+ of )?user (\d+) \((.*)\)$/s.exec(recorded) ?? [];
+  return id ? { actor: `user:${id}`, name } : { actor: recorded, name: recorded };
+}
+
 /** Returns what the actor of a record did, such as "renamed", a node, and further details in parentheses. */
 export function sentenceOf(record: AuditRecord): Part[] {
   const phrase = ACTIONS[record.action] ?? `called|call ${record.action}`;

@@ -24,6 +24,9 @@ const REWRITES: [RegExp, string][] = [
   [/^client /, 'OAuth client '],
   [/^access (?=\S+$)/, 'request '],
   [/^(?=new device|login from |webhook for )/, 'a '],
+  // Records of version 0.2.0 have both lists of an off-boarding, even if they are empty.
+  [/, end \[(.*)\], hand over \[(.*)\]$/, ', revoke $1, hand over $2'],
+  [/, (revoke|hand over) (?=,|$)/g, ''],
   // These numbers are results of a command, and identify nothing.
   [/^(addresses|auth|certificate|cluster|dns|session|settings) \d+$/, ''],
 ];

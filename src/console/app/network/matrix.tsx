@@ -11,7 +11,7 @@ interface Props {
   onOpen: (cell: Cell) => void;
 }
 
-const isIdle = (cell: Cell) => cell.links.every((link) => !link.entry);
+const isIdle = (cell: Cell) => cell.entries.every((entry) => entry.isIdle);
 const toneOf = (cell: Cell) =>
   isIdle(cell) ? 'idle' : portsOf(cell).some((port) => port.startsWith('all')) ? 'open' : 'limited';
 const labelOf = (cell: Cell) =>

@@ -6,20 +6,22 @@ import type { Rule } from '../policy/summary';
 import { hostNames } from '../policy/review';
 import { useRedraw } from '../redraw';
 import { withoutControls } from '../text';
-import type { AccessList } from '../types';
+import type { AccessEntry, AccessList } from '../types';
 import { Facts } from '../ui';
-import type { Cell, Link } from './cells';
+import type { Cell } from './cells';
 
 export function CellRules({ cell, list, rules }: { cell: Cell; list: AccessList; rules: Rule[] }) {
   useRedraw();
-  const show = ({ line, services, entry }: Link) => {
+  const show = (entry: AccessEntry) => {
+    const { line, services, isIdle, needsRequest } = entry;
     const [rule, ...others] = rules.filter((rule) => rule.line === line);
     const facts = {
       Ports: services.map(serviceName).join(', '),
-      From: entry && hostNames(list, entry.src),
-      To: entry && hostNames(list, entry.dst),
-      Condition: entry && conditionsOf(list, entry, readMachines().data ?? []),
-      Nodes: !entry && 'None yet. The rule applies once both sides have nodes or routes.',
+      From: !isIdle && hostNames(list, entry.src),
+      To: !isIdle && hostNames(list, entry.dst),
+      Condition: conditionsOf(list, entry, readMachines().data ?? []),
+      Request: needsRequest && `Applies only after a request for ${entry.src.selector} is approved.`,
+      Nodes: isIdle && 'None yet. The rule applies once both sides have nodes or routes.',
     };
     return (
       <div class="cell-rule">
@@ -31,5 +33,5 @@ export function CellRules({ cell, list, rules }: { cell: Cell; list: AccessList;
       </div>
     );
   };
-  return <>{cell.links.map(show)}</>;
+  return <>{cell.entries.map(show)}</>;
 }

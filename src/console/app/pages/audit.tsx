@@ -2,6 +2,7 @@
 
 import { Download, ScrollText, Undo2, X } from 'lucide-preact';
 import { call } from '../api';
+import { ActorSearch, readActors } from '../audit/actors';
 import { Changes, Sentence } from '../audit/record';
 import { now } from '../clock';
 import { download } from '../download';
@@ -9,6 +10,7 @@ import { DialogButton, openDialog } from '../form';
 import { read } from '../live';
 import { Menu } from '../menu';
 import { link, route, setParameters } from '../route';
+import { useSettled } from '../settled';
 import type { AuditPage, AuditRecord } from '../types';
 import { Empty, Icon, Loaded, Page, Search } from '../ui';
 import { UndoMenu, canUndo, undoByActor } from '../undo/records';
@@ -41,8 +43,9 @@ export function Audit() {
   const { query } = route();
   const filters: Filters = Object.fromEntries(FILTERS.map((name) => [name, query.get(name) ?? '']));
   const before = query.get('before') ?? '';
-  const page = read<AuditPage>(`/v1/audit?${new URLSearchParams({ ...filters, before, limit: PAGE_RECORDS })}`);
-  const actors = [...new Set(page.data?.records.map((record) => record.actor).filter(Boolean))].sort();
+  const actor = useSettled(filters.actor);
+  const page = read<AuditPage>(`/v1/audit?${new URLSearchParams({ ...filters, actor, before, limit: PAGE_RECORDS })}`);
+  const actors = readActors().map((found) => found.actor);
   const show = ({ records, next }: AuditPage) => (
     <>
       {records.length === 0 && (
@@ -89,13 +92,13 @@ export function Audit() {
         </>
       }
     >
-      <Toolbar filters={filters} actors={actors} />
+      <Toolbar filters={filters} actor={actor} />
       <Loaded from={page} show={show} />
     </Page>
   );
 }
 
-function Toolbar({ filters, actors }: { filters: Filters; actors: string[] }) {
+function Toolbar({ filters, actor }: { filters: Filters; actor: string }) {
   const choice = (title: string, name: string, values: Record<string, string>) => {
     const chosen =
       filters[name] && (Object.keys(values).find((label) => values[label] === filters[name]) ?? filters[name]);
@@ -118,8 +121,8 @@ function Toolbar({ filters, actors }: { filters: Filters; actors: string[] }) {
         value={filters.target}
         onChange={(target) => filterBy({ target, object: '' })}
       />
+      <ActorSearch value={filters.actor} settled={actor} onChange={(text) => filterBy({ actor: text })} />
       <Period filters={filters} />
-      {choice('Actor', 'actor', Object.fromEntries(actors.map((actor) => [actor, actor])))}
       {choice('Action', 'action', AREAS)}
       {choice('Result', 'result', RESULTS)}
       {Object.values(filters).some(Boolean) && (

@@ -3,23 +3,21 @@
 import { UsersRound } from 'lucide-preact';
 import { AccessReport } from '../access/report';
 import { History } from '../audit/history';
-import { can, canEditPolicy, isLimited, read } from '../live';
-import type { GetOidcResponse, ListRequestableGroupsResponse } from '../openapi';
+import { can, canEditPolicy } from '../live';
+import { MissingScope } from '../missing_scope';
+import type { Group, GroupUse } from '../openapi';
 import { link, parameter, route, setParameters } from '../route';
 import { Table } from '../table';
 import { count, some } from '../text';
 import { Badge, Chip, Empty, Loaded, Notice, Page, Search, Section } from '../ui';
-import { type Entry, type Group, inSection, rolesOf, ssoUsesOf, usesOf } from '../users/groups';
-import { groupLink, hasYamlPolicy, readEntries, readGroups, readPeople } from '../users/list';
+import { groupLink, memberIds, readGroups, readPeople, readUsers } from '../users/list';
+import { userName } from '../users/name';
 import { UserTable } from '../users/table';
 
-const seesPolicy = () => can('policy_file:read') && !hasYamlPolicy();
-const readRoles = (name: string) =>
-  rolesOf(read<ListRequestableGroupsResponse>('/v1/access/group').data?.groups ?? [], name);
-const readSsoUses = (name: string) =>
-  isLimited() ? [] : ssoUsesOf(read<GetOidcResponse>('/v1/oidc').data?.providers ?? [], name);
+const seesPolicy = () => can('policy_file:read');
 const lineLink = (line: number) => link('policy', { line: `${line}` });
 const sourceOf = ({ name, line }: Group) => (line ? 'Policy' : `Identity provider ${name.split('@').pop()}`);
+const unknownNames = ({ members }: Group) => members.filter(({ id }) => !id).map(({ user }) => user);
 
 export function Groups() {
   const [{ id }, groups] = [route(), readGroups()];
@@ -34,21 +32,24 @@ export function Groups() {
 }
 
 function List() {
-  const [query, entries] = [parameter('q'), readEntries().data ?? []];
-  const names = (group: Group) => group.members.map((user) => user.name);
+  const query = parameter('q');
+  const users = new Map(readUsers().data?.users.map((user) => [user.id, userName(user)]));
+  const names = (group: Group) => [...memberIds(group)].flatMap((id) => users.get(id) ?? []);
   const matches = (group: Group) => [group.name, ...names(group)].join(' ').toLowerCase().includes(query.toLowerCase());
-  const uses = ({ name }: Group) => usesOf(entries, name).length + readRoles(name).length + readSsoUses(name).length;
+  const uses = (group: Group) => group.uses.length;
   const columns = {
     Group: {
       key: (group: Group) => group.name,
       cell: (group: Group) => <a href={groupLink(group.name)}>{group.name}</a>,
     },
     Members: {
-      key: (group: Group) => group.members.length,
+      key: (group: Group) => memberIds(group).size,
       cell: (group: Group) => (
         <>
-          {count(group.members.length, 'user')} <span class="quiet">{some(names(group), 3)}</span>{' '}
-          {group.unknown.length > 0 && <Badge tone="warn">{count(group.unknown.length, 'unknown name')}</Badge>}
+          {count(memberIds(group).size, 'user')} <span class="quiet">{some(names(group), 3)}</span>{' '}
+          {unknownNames(group).length > 0 && (
+            <Badge tone="warn">{count(unknownNames(group).length, 'unknown name')}</Badge>
+          )}
         </>
       ),
     },
@@ -90,61 +91,41 @@ function List() {
         />
       </>
     );
-  const obstacle = hasYamlPolicy() ? 'it is in YAML' : 'you do not have the policy_file:read permission';
-  const summary = seesPolicy()
-    ? 'Groups from the policy and from identity providers.'
-    : `Groups from identity providers. Groups in the policy are not shown because ${obstacle}.`;
+  const summary = `Groups from ${seesPolicy() ? 'the policy and from ' : ''}identity providers.`;
   return (
     <Page title="Groups" summary={summary} actions={edit}>
       <Loaded from={readGroups()} show={show} />
+      <MissingScope what="Showing the groups of the policy" scopes={['policy_file:read']} />
     </Page>
   );
 }
 
 const USE_COLUMNS = {
-  Line: (entry: Entry) => <a href={lineLink(entry.line)}>Line {entry.line}</a>,
-  Section: (entry: Entry) => entry.section,
+  Place: (use: GroupUse) => use.place,
+  Use: ({ line, text }: GroupUse) => (line ? <a href={lineLink(line)}>Line {line} of the policy</a> : text),
 };
 
-function Uses({ name }: { name: string }) {
-  const uses = usesOf(readEntries().data ?? [], name);
-  const tags = inSection(uses, 'tagOwners');
-  const [roles, ssoUses] = [readRoles(name), readSsoUses(name)];
-  return (
-    <>
-      <Section title="Rules" summary="Parts of the policy that refer to this group.">
-        <Table
-          rows={uses.filter((entry) => !tags.includes(entry))}
-          columns={USE_COLUMNS}
-          empty="No rules refer to this group."
-        />
+const Uses = ({ group: { uses, tags } }: { group: Group }) => (
+  <>
+    <Section title="Used in" summary="Rules and settings that refer to this group.">
+      <Table rows={uses} columns={USE_COLUMNS} empty="Nothing refers to this group." />
+    </Section>
+    {tags.length > 0 && (
+      <Section title="Tags" summary="Members can assign these tags to their nodes.">
+        <div class="card">
+          {tags.map((tag) => (
+            <Chip text={tag} href={link('network', { of: tag })} />
+          ))}
+        </div>
       </Section>
-      {roles.length > 0 && (
-        <Section title="Access requests">
-          <div class="card">{roles.join(' ')}</div>
-        </Section>
-      )}
-      {ssoUses.length > 0 && (
-        <Section title="Single sign-on">
-          <div class="card">{ssoUses.join(' ')}</div>
-        </Section>
-      )}
-      {tags.length > 0 && (
-        <Section title="Tags" summary="Members can assign these tags to their nodes.">
-          <div class="card">
-            {tags.map((tag) => (
-              <Chip text={tag.name} href={lineLink(tag.line)} />
-            ))}
-          </div>
-        </Section>
-      )}
-    </>
-  );
-}
+    )}
+  </>
+);
 
 function GroupPage({ group }: { group: Group }) {
-  const { name, line, members, unknown } = group;
-  const ids = new Set(members.map((member) => member.id));
+  const { name, line } = group;
+  const ids = memberIds(group);
+  const unknown = unknownNames(group);
   const summary = line ? `Defined on line ${line} of the policy.` : `${sourceOf(group)} decides who is a member.`;
   const edit = line && (
     <a class="button" href={lineLink(line)}>
@@ -158,7 +139,7 @@ function GroupPage({ group }: { group: Group }) {
           These names have no effect because they do not match exactly one user: {some(unknown, 20)}.
         </Notice>
       )}
-      <Section title="Members" summary={count(members.length, 'user')}>
+      <Section title="Members" summary={count(ids.size, 'user')}>
         <Loaded
           from={readPeople()}
           show={(all) => (
@@ -167,7 +148,7 @@ function GroupPage({ group }: { group: Group }) {
         />
       </Section>
       <AccessReport title="What this group can reach" query={{ group: name }} />
-      {seesPolicy() && <Uses name={name} />}
+      {seesPolicy() && <Uses group={group} />}
       {can('logs:configuration:read') && <History target={name} />}
     </Page>
   );

@@ -1,37 +1,6 @@
-// Selection from the list of who can reach whom. Pure.
+// Entries of the list of who can reach whom, in words. Pure.
 
-import { isManagedBy } from '../machines/filter';
 import type { AccessEntry, AccessList, Machine } from '../types';
-
-/** Returns the machines with a name, an address, a user or a tag. */
-export function machinesNamed(name: string, machines: Machine[]) {
-  const lower = name.toLowerCase();
-  return machines.filter(
-    (machine) => machine.givenName === lower || machine.ipAddresses.includes(lower) || isManagedBy(machine, lower),
-  );
-}
-
-/** Returns the entries from or to a machine, user, tag or selector of the policy; all for an empty name. */
-export function entriesOf(list: AccessList, name: string, machines: Machine[]): AccessEntry[] {
-  if (!name) return list.entries;
-  const named = machinesNamed(name, machines);
-  const ends = list.entries.flatMap((entry) => [entry.src, entry.dst]).filter((end) => end.selector === name);
-  const numbers = new Set(named.length > 0 ? [] : ends.map((end) => end.hosts));
-  const ids = new Set([
-    ...named.map((machine) => machine.id),
-    ...[...numbers].flatMap((number) => list.hosts[number].nodes),
-  ]);
-  const has = list.hosts.map((hosts, number) => numbers.has(number) || hosts.nodes.some((id) => ids.has(id)));
-  return list.entries.filter((entry) => has[entry.src.hosts] || has[entry.dst.hosts]);
-}
-
-/** Returns true if an entry allows a port with any protocol. */
-export const hasPort = (entry: { services: string[] }, port: number) =>
-  entry.services.some((service) => {
-    const [found, first = 0, last = first || 65_535] =
-      /^(?:tcp:|udp:|sctp:)?(?:\*|(\d+)(?:-(\d+))?)$/.exec(service) ?? [];
-    return found ? Number(first) <= port && port <= Number(last) : port === 22 && service.startsWith('ssh:');
-  });
 
 export const serviceName = (service: string) => (service === '*' ? 'all' : service);
 

@@ -1,5 +1,6 @@
 // Undoing one audit record, or everything that one actor did since a time.
 
+import { personOf } from '../audit/sentence';
 import { now } from '../clock';
 import type { DialogProps } from '../form';
 import { can } from '../live';
@@ -24,15 +25,16 @@ export const canUndo = () => SCOPES.some(can);
 
 const undo = (title: string, body: object) => review({ title, submit: 'Undo', request: 'POST /v1/undo', body });
 
-const undoSince = (actor: string, since: string) =>
-  undo(`Undo changes by ${actor} since ${new Date(since).toLocaleString()}`, { actor, since });
+const undoSince = (actor: string, since: string, name = actor) =>
+  undo(`Undo changes by ${name} since ${new Date(since).toLocaleString()}`, { actor, since });
 
 export function UndoMenu({ record }: { record: AuditRecord }) {
   if (!canUndo() || !isUndoable(record, now())) return null;
-  const { id, actor, time } = record;
+  const { id, time } = record;
+  const { actor, name } = personOf(record.actor);
   const items = [
     { label: 'Undo this change', onSelect: () => undo(`Undo record ${id}`, { record: id }) },
-    { label: 'Undo this and all later changes by this actor', onSelect: () => undoSince(actor, time) },
+    { label: 'Undo this and all later changes by this actor', onSelect: () => undoSince(actor, time, name) },
   ];
   return <Menu label={`Undo record ${id}`} items={items} />;
 }
@@ -46,7 +48,7 @@ export const undoByActor = (actor: string, suggestions: string[]): DialogProps =
       label: 'Actor',
       value: actor,
       suggestions,
-      hint: 'A user, an API key prefix, or an OAuth client ID.',
+      hint: 'The name or email address of a person, an API key prefix, or an OAuth client ID.',
     },
     {
       name: 'since',

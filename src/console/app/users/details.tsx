@@ -15,19 +15,20 @@ import { Table } from '../table';
 import type { Machine } from '../types';
 import { Copyable, Facts, Loaded, Notice, Page, Section, Time } from '../ui';
 import { userActions } from './actions';
-import { type Person, hasYamlPolicy } from './list';
+import type { Person } from './list';
+import { userName } from './name';
 import { createdBy } from './offboard';
 import { UserState, groupChips, lastSeen, roleOf, sourceOf } from './table';
 
 export function UserPage({ user }: { user: Person }) {
   const actions = (
-    <Menu label={`Actions for ${user.name}`} items={userActions(user)}>
+    <Menu label={`Actions for ${userName(user)}`} items={userActions(user)}>
       Actions
     </Menu>
   );
   const summary = [user.displayName, user.email].filter(Boolean).join(' · ');
   return (
-    <Page title={user.name} summary={summary} back={['Users', '#/users']} actions={actions}>
+    <Page title={userName(user)} summary={summary} back={['Users', '#/users']} actions={actions}>
       {user.suspensionReason && <Notice tone="bad">This user has no access because {user.suspensionReason}.</Notice>}
       {user.mustLogInBy && !user.suspendedBy && (
         <Notice tone="warn">
@@ -56,10 +57,9 @@ function Profile({ user }: { user: Person }) {
   const access = {
     State: <UserState user={user} />,
     Role: roleOf(user),
-    Groups:
-      user.allGroups.length > 0 ? groupChips(user.allGroups) : can('policy_file:read') && !hasYamlPolicy() && 'None',
+    Groups: user.allGroups.length > 0 ? groupChips(user.allGroups) : can('policy_file:read') && 'None',
     Activity: can('logs:configuration:read') && (
-      <a href={link('audit', { actor: `user ${user.id} (` })}>Changes made by this user</a>
+      <a href={link('audit', { actor: `user:${user.id}` })}>Changes made by this user</a>
     ),
   };
   return (

@@ -1,12 +1,12 @@
 // Users with their activity and groups, and what the pages need from the policy.
 
 import { type Resource, can, isLimited, live, read } from '../live';
-import type { ListAccessRequestsResponse } from '../openapi';
+import type { Group, ListGroupsResponse } from '../openapi';
 import type { ListUsersResponse as Activities, User as Activity } from '../openapi_v2';
 import { NO_POLICY, readPolicy } from '../policy/draft';
 import { isYaml } from '../policy/hujson';
 import type { User } from '../types';
-import { type Entry, type Group, entriesOf, groupsOf, inSection } from './groups';
+import { type Entry, entriesOf, inSection } from './groups';
 
 export interface Person extends User {
   /** Absent until API v2 has answered. */
@@ -16,6 +16,7 @@ export interface Person extends User {
 }
 
 const NO_USERS = { users: [] };
+const NO_GROUPS: Group[] = [];
 
 /** Returns a function that computes its result again only when an argument changes. */
 function remembered<A extends unknown[], R>(compute: (...values: A) => R) {
@@ -28,11 +29,10 @@ function remembered<A extends unknown[], R>(compute: (...values: A) => R) {
 }
 
 const parsed = remembered(entriesOf);
-const grouped = remembered(groupsOf);
 const joined = remembered((users: User[], activities: Activity[] | undefined, groups: Group[]) => {
   const byId = new Map(activities?.map((activity) => [activity.id, activity]));
   const names = new Map(users.map((user) => [user.id, [] as string[]]));
-  for (const group of groups) for (const { id } of group.members) names.get(id)!.push(group.name);
+  for (const group of groups) for (const id of memberIds(group)) names.get(id)?.push(group.name);
   return users.map((user): Person => ({ ...user, activity: byId.get(user.id), allGroups: names.get(user.id)! }));
 });
 
@@ -74,19 +74,22 @@ export const canTag = () => !isLimited() || limitedTo('tag:').length > 0;
 
 const limitedTo = (kind: string) => live.session?.limitedTo?.filter((limit) => limit.startsWith(kind)) ?? [];
 
+/** Returns each member once. A name of the policy that matches no single user has no ID. */
+export const memberIds = ({ members }: Group) => new Set(members.flatMap(({ id }) => id ?? []));
+
 export function readGroups(): Resource<Group[]> {
-  const [users, entries] = [readUsers(), readEntries()];
-  const access = can('policy_file:read') ? read<ListAccessRequestsResponse>('/v1/access/request').data : undefined;
-  return {
-    data: users.data && entries.data && grouped(entries.data, users.data.users, access?.requests),
-    error: users.error ?? entries.error,
-  };
+  if (!can('users:read')) return { data: NO_GROUPS };
+  const { data, error } = read<ListGroupsResponse>('/v1/group');
+  return { data: data?.groups, error };
 }
 
 export function readPeople(): Resource<Person[]> {
   const [{ data, error }, groups] = [readUsers(), readGroups()];
   const activities = read<Activities>('/v2/tailnet/-/users');
-  return { data: data && joined(data.users, activities.data?.users, groups.data ?? []), error: error ?? groups.error };
+  return {
+    data: data && joined(data.users, activities.data?.users, groups.data ?? NO_GROUPS),
+    error: error ?? groups.error,
+  };
 }
 
 export const userLink = ({ id }: { id: string }) => `#/users/${id}`;
