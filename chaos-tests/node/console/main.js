@@ -22,6 +22,8 @@ async function main() {
       '--no-proxy-server',
       '--ignore-certificate-errors',
       `--remote-debugging-port=${DEBUGGING_PORT}`,
+      // A document from disk has no address, so Chromium takes it for a public page, which may not call private ones.
+      ...(process.env.CONSOLE_DIST ? ['--ip-address-space-overrides=10.0.0.0/8=public,127.0.0.0/8=public'] : []),
     ],
   });
   const admins = [];
