@@ -112,6 +112,15 @@ class Admin {
     await this.click('Login');
   }
 
+  /** Signs in at the identity provider, and confirms that. */
+  async enterAs(account) {
+    await this.signInAs(account);
+    await this.click('Continue');
+    await this.see('Sign out');
+    // Playwright does not route the target of a redirect, so this document is the server's.
+    if (process.env.CONSOLE_DIST) await this.page.reload();
+  }
+
   /** Returns the command for a sign-in link that the page shows. */
   linkCommand() {
     return this.page

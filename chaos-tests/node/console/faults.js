@@ -32,8 +32,7 @@ async function roles(auditor, admin) {
   await auditor.see('no administrator role');
   await auditor.page.context().clearCookies();
   await ask({ setGroups: ['erin', ['audit']] });
-  await auditor.signInAs('erin');
-  await auditor.click('Continue');
+  await auditor.enterAs('erin');
   await auditor.see('erin (auditor)');
   await auditor.field('Select laptop').check();
   await auditor.see('1 selected');
@@ -43,8 +42,7 @@ async function roles(auditor, admin) {
   await auditor.page.close();
 
   await ask({ setGroups: ['carol', ['ops']] });
-  await admin.signInAs('carol');
-  await admin.click('Continue');
+  await admin.enterAs('carol');
   await admin.see('carol (admin)');
   assert.doesNotMatch(admin.page.url(), /code=/);
   await admin.goTo('Keys');

@@ -34,8 +34,7 @@ module.exports = async ({ open }) => {
   ]) {
     person.page.on('response', (response) => response.status() === 403 && refused.push(response.url()));
     await person.page.context().clearCookies();
-    await person.signInAs(account);
-    await person.click('Continue');
+    await person.enterAs(account);
     await person.see(`${account} (member)`);
   }
   await removeLaptop(member);

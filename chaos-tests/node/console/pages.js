@@ -27,6 +27,8 @@ const PAGES = {
     /Can it reach…\? .*Connectivity Home relay/,
     /Who has access .*Export JSON/,
   ],
+  'nodes/deleted': [/Deleted nodes .*No deleted nodes found/],
+  'users/deleted': [/Deleted users .*No deleted users found/],
   users: [/101 users .*ada\.haddad .*ada\.kim /, /ada\.haddad Ada Haddad member group:engineering 2 .*?Local Active/],
   'users/2': [
     /Ada Lovelace · ada\.lovelace@example\.com .*ada-lovelace-laptop .*ada-lovelace-phone/,
@@ -35,6 +37,7 @@ const PAGES = {
     /ada-lovelace-phone 100\.64\.0\.\d+ .*This user has no pre-auth keys\. .*History .*ada[.-]lovelace/,
   ],
   groups: [/group:contractors .*group:support/, /group:finance 16 users \w+\.\w+, .*? and 13 more 2 places Policy/],
+  'groups/group%3Afinance': [/group:finance .*Members/],
   services: [/svc:shop .*1 of 1 host healthy .*Using Funnel/, /svc:shop 100\.64\.1\.47 tcp:80 /],
   'services/svc:shop': [
     /1 of 1 host healthy DNS name shop\.tail\.test .*tailscale serve --service=svc:shop/,
@@ -48,6 +51,8 @@ const PAGES = {
   dns: [/tail\.test MagicDNS .*Name servers .*127\.0\.0\.1 .*No split domains\. .*wiki\.example\.com/],
   policy: [/The policy is valid\. It has no tests\. Text Groups Grants History .*Can it connect\?/],
   network: [/Who can reach whom.*tcp:8443/, /group:\s?finance tcp:443 tcp:8443 .*11 sources and 13 destinations/],
+  access: [/Requests .*Make a group requestable/],
+  tailnets: [/requires the scope tailnets:read.* sudo hydrascale apikeys link --scope all,tailnets:read/],
   logins: [/Pending logins .*phone .*Register Reject .*No nodes need approval\. .*No pending SSH checks\./],
   keys: [/Pre-auth keys API keys Sessions Automation .*hskey-auth-/, /alice Reusable gateway and 1 more/],
   cluster: [

@@ -28,8 +28,7 @@ module.exports = async ({ open }) => {
     await person.page.screenshot({ path: `${DIR}/${name}.png` });
   }
   await ask({ setGroups: ['carol', ['ops']] });
-  await admin.signInAs('carol');
-  await admin.click('Continue');
+  await admin.enterAs('carol');
   await admin.see('2 of 6 done');
   await take('first-run');
   await admin.page.goto('about:blank');
@@ -82,8 +81,7 @@ async function joinClients() {
 }
 
 async function helpOneself(member, admin, take) {
-  await member.signInAs('dave');
-  await member.click('Continue');
+  await member.enterAs('dave');
   await member.see('dave (member)');
   for (const kind of ['laptop', 'phone']) {
     await administer(`nodes move -i dev-kim-${kind} -u dave`);

@@ -1,6 +1,7 @@
 // Steps of sessions.js about users who are created before their first sign-in.
 const assert = require('node:assert/strict');
 const { send } = require('./company');
+const { administer } = require('./fixture');
 
 const LINK = 'Link at the first sign-in';
 
@@ -8,8 +9,7 @@ const users = async (admin) => (await send(admin, 'GET /v1/user')).users;
 
 async function signIn(open, account, expected) {
   const person = await open();
-  await person.signInAs(account);
-  await person.click('Continue');
+  await person.enterAs(account);
   await person.see(expected);
   await person.page.close();
 }
@@ -60,9 +60,9 @@ async function laterLink({ admin, open }) {
   assert.equal(after.find((user) => user.id === local.id).providerId, account.providerId);
 }
 
-async function noLinkWithoutTheScope({ admin, open }) {
+async function noLinkWithoutTheScope({ open }) {
   const limited = await open();
-  await limited.signIn((await send(admin, 'POST /v1/apikey', { scopes: ['users'] })).apiKey);
+  await limited.signIn(await administer('apikeys create --scope users'));
   await limited.click('Create user');
   await limited.field('Email').waitFor();
   assert.equal(await limited.field(LINK).count(), 0);

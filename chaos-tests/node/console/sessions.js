@@ -111,8 +111,7 @@ async function foreignTailnet({ open, serverUrl }) {
 
 async function signInAs(open, account, role) {
   const person = await open();
-  await person.signInAs(account);
-  await person.click('Continue');
+  await person.enterAs(account);
   await person.see(`${account} (member)`);
   if (role !== 'member') await administer(`users role set ${account} ${role}`);
   await person.see(`${account} (${role})`);
