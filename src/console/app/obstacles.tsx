@@ -77,7 +77,9 @@ function Remedy({ entry: { path, scopes } }: { entry: PageEntry }) {
       </Notice>
     );
   const scope = scopes.find((one) => one !== PERSON);
-  if (scope && !(scopes.includes(PERSON) && user)) return <MissingScope what="This page" scopes={[`${scope}:read`]} />;
+  // A session that can change everything else should not need a third link to make changes here.
+  if (scope && !(scopes.includes(PERSON) && user))
+    return <MissingScope what="Using this page" scopes={[can('all') ? scope : `${scope}:read`]} />;
   return (
     <Notice tone="warn">
       To use this page, sign in with single sign-on. If you already have, ask an administrator to turn on the member

@@ -218,7 +218,9 @@ export const Copyable = ({ text }: { text: string }) => (
 /** Command or secret, with a button that copies it. */
 export const Code = ({ text, what = 'the command' }: { text: string; what?: string }) => (
   <div class="code">
-    <pre>{text}</pre>
+    <pre>
+      {text.split(/(?<!\S)(--[\w-]{1,30})/).map((part, index) => (index % 2 ? <span class="flag">{part}</span> : part))}
+    </pre>
     <CopyButton text={text} what={what} />
   </div>
 );

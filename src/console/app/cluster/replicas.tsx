@@ -30,7 +30,7 @@ export function Replicas({ status }: { status: ClusterStatus }) {
     ],
     Behind: (member: Member) => known(member, lagOf(status, member), (lag) => count(lag, 'change')),
     'Free disk': (member: Member) => known(member, member.diskFreeBytes, size),
-    'Internal certificate expires': (member: Member) => member.certificate && <Time at={member.certificate.expiry} />,
+    'Certificate expiry': (member: Member) => member.certificate && <Time at={member.certificate.expiry} />,
   };
   const leaderReason = status.leaderReason && `Leader: ${status.leaderReason}.`;
   const actions =
