@@ -317,6 +317,7 @@ async function lostQuorum(admin, direct, key) {
   await direct.checkAxe('outage');
   await direct.click('Actions for laptop');
   await direct.page.getByRole('menuitem', { name: 'Rename' }).click();
+  await direct.fill('Name', 'notebook');
   await direct.click('Rename');
   await direct.click('Cancel');
   await direct.see('The change may have been made');

@@ -50,9 +50,12 @@ const PAGES = {
   ],
   dns: [/tail\.test MagicDNS .*Name servers .*127\.0\.0\.1 .*No split domains\. .*wiki\.example\.com/],
   policy: [/The policy is valid\. It has no tests\. Text Groups Grants History .*Can it connect\?/],
+  'policy?tab=groups': [/Text Groups Grants History .*group:engineering/],
+  'policy?tab=grants': [/Text Groups Grants History .*tag:prod-web/],
+  'policy?tab=history': [/Text Groups Grants History .*Current/],
   network: [/Who can reach whom.*tcp:8443/, /group:\s?finance tcp:443 tcp:8443 .*11 sources and 13 destinations/],
   access: [/Requests .*Make a group requestable/],
-  tailnets: [/requires the scope tailnets:read.* sudo hydrascale apikeys link --scope all,tailnets:read/],
+  tailnets: [/requires the scope tailnets,.* sudo hydrascale apikeys link --scope all,tailnets/],
   logins: [/Pending logins .*phone .*Register Reject .*No nodes need approval\. .*No pending SSH checks\./],
   keys: [/Pre-auth keys API keys Sessions Automation .*hskey-auth-/, /alice Reusable gateway and 1 more/],
   cluster: [
@@ -94,10 +97,23 @@ module.exports = async ({ open, serverUrl }) => {
     const anchor = (await page.getByRole('link', { name: 'Guide for this page' }).getAttribute('href')).split('#')[1];
     assert.ok(guides.includes(` id="${anchor}"`), `${location}: the guides have no ${anchor}`);
   }
+  await scrollThroughNodes(admin);
   await page.goto(`${serverUrl}/console/guides#grant-temporary-access`);
   await check(admin, 'guide', [/^Console Grant temporary access /]);
   assert.deepEqual(refused, []);
 };
+
+/** Only the rows near the screen exist, and they differ in height. */
+async function scrollThroughNodes(admin) {
+  await admin.visit('nodes');
+  for (const share of [0.3, 0.6, 1]) {
+    await admin.page.evaluate((share) => scrollTo(0, share * document.documentElement.scrollHeight), share);
+    await admin.page.waitForFunction(() =>
+      [150, 600].every((y) => document.elementFromPoint(700, y).closest('tr[data-index]')),
+    );
+  }
+  await admin.seeRow('wiki-2');
+}
 
 /** Creates a company, and adds the clients `web` and `gateway`, whose ids are 301 and 302. */
 async function fillTailnet(admin) {

@@ -2,6 +2,7 @@
 const assert = require('node:assert/strict');
 const { send } = require('./company');
 const { administer, ask, clientSees, register, setPolicy } = require('./fixture');
+const { check } = require('./pages');
 
 const DAY_MS = 86_400_000;
 
@@ -19,7 +20,7 @@ async function extendedKey({ admin }) {
   await admin.select('kiosk1');
   await setExpiry(admin, 'Expire on a date', '2001-02-03');
   await admin.click('Save');
-  await admin.see('This date has passed');
+  await check(admin, 'key expiry', [/This date has passed/]);
   const day = `${new Date().getFullYear() + 2}-02-03`;
   await admin.fill('Date', day);
   await admin.confirm('Save');
@@ -60,8 +61,7 @@ async function crowdedRow({ admin }) {
   await administer(`nodes tag -i warehouse-gateway-frankfurt-second-floor -t ${tags}`);
   await administer('nodes expire warehouse-gateway-frankfurt-second-floor');
   await admin.select();
-  await admin.seeRow('warehouse', 'Expired', ...tags);
-  await admin.checkTables('nodes');
+  await check(admin, 'crowded row', [/warehouse.*Expired .*tag:eu-west.*tag:monitoring.*tag:production-web/]);
   await administer('nodes delete -i warehouse-gateway-frankfurt-second-floor');
 }
 
@@ -77,7 +77,7 @@ async function deletedSearch({ admin }) {
   ]) {
     await admin.visit(`${kind}/deleted`);
     await admin.seeRow(hidden);
-    await admin.checkTables(`deleted ${kind}`);
+    await check(admin, `recently deleted ${kind}`, [/Restore/]);
     await admin.fill('Search', query);
     await admin.seeNo(hidden);
     await admin.see(`Deleted ${kind}`);

@@ -2,6 +2,7 @@
 const assert = require('node:assert/strict');
 const { send } = require('./company');
 const { administer } = require('./fixture');
+const { check } = require('./pages');
 
 const LINK = 'Link at the first sign-in';
 
@@ -51,8 +52,7 @@ async function laterLink({ admin, open }) {
   await admin.choose('Actions for quinn', 'Link account');
   await admin.field('Account').selectOption(`user:${account.id}`);
   await admin.click('Preview');
-  await admin.see('takes over the account');
-  await admin.checkAxe('link');
+  await check(admin, 'link', [/quinn takes over the account/]);
   assert.equal((await users(admin)).length, before.length);
   await admin.confirm('Link');
   const after = await users(admin);

@@ -2,6 +2,7 @@
 const assert = require('node:assert/strict');
 const { send } = require('./company');
 const { administer, createKey } = require('./fixture');
+const { check } = require('./pages');
 const { preparedUsers } = require('./sessions-users');
 const { nodeRows } = require('./sessions-nodes');
 
@@ -13,6 +14,7 @@ module.exports = async ({ open, serverUrl }) => {
   await admin.signIn(await createKey());
   const steps = [
     skipLink,
+    hiddenActions,
     secondTailnet,
     foreignTailnet,
     ...nodeRows,
@@ -35,15 +37,20 @@ async function skipLink({ admin }) {
   assert.match(admin.page.url(), /#\/users$/);
 }
 
+async function hiddenActions({ open }) {
+  const [reader, writer] = [await open(), await open()];
+  await reader.followLinkCommand('apikeys link --scope users:read');
+  await reader.page.getByText('Some actions are hidden').click();
+  await check(reader, 'hidden actions', [/Users .*requires the scope users,/]);
+  await writer.followLinkCommand(await reader.linkCommand());
+  await writer.see('Create user');
+  for (const { page } of [reader, writer]) await page.close();
+}
+
 async function secondTailnet({ admin, open }) {
   await admin.visit('tailnets');
-  const reader = await open();
-  await reader.followLinkCommand(await admin.linkCommand());
-  await reader.goTo('Tailnets');
-  await reader.page.getByText('Some actions are hidden').click();
   const operator = await open();
-  await operator.followLinkCommand(await reader.linkCommand());
-  await reader.page.close();
+  await operator.followLinkCommand(await admin.linkCommand());
   await operator.goTo('Tailnets');
   await operator.click('Create tailnet');
   await operator.fill('Name', 'acme');
@@ -68,7 +75,7 @@ async function closedTailnet(operator) {
     await administer(`tailnets ${command} acme`);
     await operator.see(`The tailnet acme is ${state}.`);
     await operator.page.getByRole('dialog').waitFor({ state: 'detached' });
-    await operator.seeRow('bob');
+    await check(operator, 'closed tailnet', [/read-only.* Users .*bob/]);
     for (const page of ['Users', 'Nodes', 'Keys', 'DNS', 'Services', 'Requests', 'Settings']) {
       await operator.goTo(page);
       await operator.settle();
@@ -88,7 +95,7 @@ async function foreignTailnet({ open, serverUrl }) {
   await stranger.page.goto(`${serverUrl}/t/acme/console`);
   await stranger.see('Your session has no rights in the tailnet acme.');
   await stranger.field('API key').waitFor();
-  await stranger.checkAxe('no rights');
+  await check(stranger, 'no rights', [/apikeys link --scope all --tailnet acme/]);
   // The next request for the settings shows that several rounds have passed.
   const probes = [];
   stranger.page.on('request', (request) => request.url().endsWith('/session') && probes.push(request.url()));
@@ -129,7 +136,7 @@ async function suspension({ open }) {
     await person.see('Your account is suspended');
     await person.see('an administrator has suspended the account');
     assert.doesNotMatch(await person.page.innerText('main'), /member page|permission|scope/);
-    await person.checkAxe('suspension');
+    await check(person, 'suspended', [/Ask an administrator to restore it/]);
     await administer(`users restore ${account}`);
     await person.page.getByRole('heading', { name: page, level: 1 }).waitFor();
     await person.settle();
@@ -148,7 +155,7 @@ async function lockouts({ admin, open }) {
     await owner.field('Role').selectOption('member');
     await owner.click('Set role');
     await owner.see('Give up your own access?');
-    await owner.checkAxe('lockout');
+    await check(owner, 'lockout', [/you lose your own access.* loses its last owner/]);
     await owner.click('Cancel');
     await owner.see('the change was not applied');
     await owner.confirm('Cancel');
