@@ -52,7 +52,7 @@ async function laterLink({ admin, open }) {
   await admin.choose('Actions for quinn', 'Link account');
   await admin.field('Account').selectOption(`user:${account.id}`);
   await admin.click('Preview');
-  await check(admin, 'link', [/quinn takes over the account/]);
+  await check(admin, 'link', [/quinn takes over the account and 0 nodes of user \d+, /]);
   assert.equal((await users(admin)).length, before.length);
   await admin.confirm('Link');
   const after = await users(admin);

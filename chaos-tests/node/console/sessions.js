@@ -95,7 +95,7 @@ async function foreignTailnet({ open, serverUrl }) {
   await stranger.page.goto(`${serverUrl}/t/acme/console`);
   await stranger.see('Your session has no rights in the tailnet acme.');
   await stranger.field('API key').waitFor();
-  await check(stranger, 'no rights', [/apikeys link --scope all --tailnet acme/]);
+  await check(stranger, 'no rights', [/apikeys link --scope all --tailnet acme.* create --tailnet acme/]);
   // The next request for the settings shows that several rounds have passed.
   const probes = [];
   stranger.page.on('request', (request) => request.url().endsWith('/session') && probes.push(request.url()));

@@ -17,6 +17,8 @@ const LOGIN = 'hydrascale.login';
 /** Key of a link that waits for the user's consent. */
 let offeredKey: string | undefined;
 
+const keyCommand = () => `hydrascale apikeys create${tailnetOfPage() ? ` --tailnet ${tailnetOfPage()}` : ''}`;
+
 export const SignIn = () => (
   <main class="sign-in">
     <Logo />
@@ -36,9 +38,7 @@ export const SignIn = () => (
       </p>
     )}
     <Form
-      fields={[
-        { name: 'key', label: 'API key', type: 'password', hint: 'To create one, run: hydrascale apikeys create' },
-      ]}
+      fields={[{ name: 'key', label: 'API key', type: 'password', hint: `To create one, run: ${keyCommand()}` }]}
       submit="Sign in"
       action={({ key }) => signInWith(key.trim())}
     />

@@ -27,7 +27,8 @@ export function readProviders(): Resource<ProviderStatus[]> {
 /** The server answers a link that it cannot make with a success, and the reason. */
 function effectOf({ links: [{ skipped, effect }] }: LinkUsersResponse) {
   if (skipped) throw new ApiError(effect, 409, 'body.account');
-  return effect;
+  // The server puts the name of a user in parentheses, also if the user has none.
+  return effect.replaceAll(' ()', '');
 }
 
 export const sendLink = async (body: LinkUsersRequest) => effectOf(await change(LINK, body));
