@@ -82,9 +82,6 @@ test('the summary has the lines and comments of groups and rules', () => {
     rules.map(({ line, comment }) => `${line} ${comment}`),
     ['12 Database.', '13 DNS'],
   );
-  assert.deepEqual(summarize('{"acls": [{"proto": "tcp", "dst": ["tag:a:1,2"]}]}').rules[0].targets, [
-    { dst: 'tag:a', services: ['tcp:1', 'tcp:2'] },
-  ]);
 });
 
 test('only a policy with an entry in a section of tests has tests', () => {

@@ -4,10 +4,12 @@ import { Plus, UsersRound } from 'lucide-preact';
 import { useState } from 'preact/hooks';
 import { ApiError } from '../api';
 import { DialogButton, type DialogProps, type Values, dialogItem } from '../form';
+import { can } from '../live';
 import { Menu } from '../menu';
 import { Table } from '../table';
 import { count } from '../text';
 import { Empty, Search } from '../ui';
+import { readGroups } from '../users/list';
 import { checkEntry } from './check';
 import { DRAFT_NOTE, type FormsProps, Names, removeItem } from './forms';
 import { addEntry, setStrings } from './hujson';
@@ -22,9 +24,10 @@ export function GroupForms(props: FormsProps) {
   const rows = summary.groups.filter((group) =>
     [group.name, ...group.members].join().toLowerCase().includes(query.toLowerCase()),
   );
-  const uses = ({ name }: Group) =>
-    summary.rules.filter((rule) => rule.src.includes(name) || rule.targets.some((target) => target.dst === name))
-      .length;
+  const saved = readGroups().data;
+  const uses = ({ name }: Group) => saved?.find((group) => group.name === name)?.uses.length;
+  const usesText = (group: Group) =>
+    uses(group) === undefined ? saved && <span class="quiet">Only in the draft</span> : count(uses(group)!, 'place');
   const columns = {
     Group: {
       cell: (group: Group) => [<strong>{group.name}</strong>, <small>{group.comment}</small>],
@@ -34,10 +37,12 @@ export function GroupForms(props: FormsProps) {
       cell: (group: Group) => (group.members.length > 0 ? <Names names={group.members} max={MEMBERS_MAX} /> : 'None'),
       key: (group: Group) => group.members.length,
     },
-    'Used by': { cell: (group: Group) => count(uses(group), 'rule'), key: uses },
+    ...(can('users:read') && { 'Saved uses': { cell: usesText, key: (group: Group) => uses(group) ?? 0 } }),
   };
   const actions = (group: Group) => {
-    const warning = uses(group) > 0 && `The group is used by ${count(uses(group), 'rule')}, which you must change too.`;
+    const warning =
+      !!uses(group) &&
+      `The saved policy and the settings use the group in ${count(uses(group)!, 'place')}, which you must change too.`;
     const items = [
       edit && dialogItem('Edit members', () => groupDialog(props, group)),
       { label: 'Show in the text', onSelect: () => showLine(group.line) },

@@ -11,7 +11,7 @@ export interface Group {
 }
 
 export interface Rule {
-  section: keyof typeof TARGETS;
+  section: 'acls' | 'grants' | 'ssh';
   /** Position in the section. */
   index: number;
   line: number;
@@ -19,30 +19,8 @@ export interface Rule {
   text: string;
   comment: string;
   src: string[];
-  /** Destinations, with their services in the notation of the list of access. */
-  targets: { dst: string; services: string[] }[];
   node: Node;
 }
-
-const TARGETS = {
-  acls(rule: Node) {
-    const proto = find(rule, 'proto')?.value;
-    return strings(find(rule, 'dst') ?? find(rule, 'ports')).map((text) => {
-      const colon = text.lastIndexOf(':');
-      const ports = text.slice(colon + 1).split(',');
-      return { dst: text.slice(0, colon), services: ports.map((port) => (proto ? `${proto}:${port}` : port)) };
-    });
-  },
-  grants: (rule: Node) =>
-    targets(rule, [...strings(find(rule, 'ip')), ...members(find(rule, 'app')).map(([name]) => `app:${name}`)]),
-  ssh: (rule: Node) =>
-    targets(
-      rule,
-      strings(find(rule, 'users')).map((user) => `ssh:${user}`),
-    ),
-};
-
-const targets = (rule: Node, services: string[]) => strings(find(rule, 'dst')).map((dst) => ({ dst, services }));
 
 export function summarize(text: string) {
   const { root, isWellFormed } = parse(text);
@@ -77,6 +55,5 @@ function rulesOf(text: string, root: Node | undefined, section: Rule['section'])
     text: source(node),
     comment: commentOf(text, node),
     src: strings(find(node, 'src') ?? find(node, 'users')),
-    targets: TARGETS[section](node),
   }));
 }

@@ -9,7 +9,7 @@ const POLL_MS = 500;
 
 /** Asks by itself, because a response that the page has kept can be older than the test. */
 export function TestResult({ route }: { route: string }) {
-  const [webhook, setWebhook] = useState<(Webhook & { failure?: string | null }) | undefined>(undefined);
+  const [webhook, setWebhook] = useState<Webhook | undefined>(undefined);
   useEffect(() => {
     let isWanted = true;
     async function poll() {
