@@ -48,7 +48,7 @@ pub const EXPLAIN_POLICY: Endpoint<NoBody, ExplainResponse> =
         .openapi("explainPolicy", "Explain why a connection is allowed or denied")
         .parameters(&[
             query("src", Text, "Source.").required(),
-            query("dst", Text, "Destination, with or without a port.").required(),
+            query("dst", Text, "Destination, with or without a port, or a URL.").required(),
             query("proto", Text, "IP protocol."),
         ])
         .expensive();

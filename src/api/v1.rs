@@ -7,6 +7,7 @@ mod attributes;
 pub(crate) mod audit;
 pub(crate) mod c2n;
 pub(crate) mod certificate;
+mod client_dns;
 pub(crate) mod cluster;
 pub(crate) mod confirmations;
 pub(crate) mod creators;

@@ -270,6 +270,14 @@ pub(crate) async fn requests(context: Context) -> Result<()> {
         let log = laptop.process().log();
         log.wait_for(logged, Mark::START, TIMEOUT, |line| line.contains(logged)).await?;
     }
+    tailnet.administer("dns add wiki.example.com 192.0.2.1").await?;
+    for accepts_dns in [true, false] {
+        laptop.run(&format!("set --accept-dns={accepts_dns}")).await?;
+        let answer = tailnet.administer("policy explain laptop https://wiki.example.com").await?;
+        let notes = answer["answers"][0]["notes"].to_string();
+        let expected = if accepts_dns { "Tailscale's DNS" } else { "turned off Tailscale's DNS" };
+        ensure!(notes.contains(expected) != accepts_dns, "unexpected notes: {notes}");
+    }
     let (_, replica) = tailnet.cluster.running().next().context("no replica runs")?;
     let fails = async |line: &str, reason: &str| {
         let result = replica.command(&Vec::from_iter(line.split(' '))).await;

@@ -26,6 +26,7 @@ use hydrascale_policy::explain::{
 };
 use hydrascale_types::Timestamp;
 
+pub use self::names::needs_tailscale_dns;
 pub use self::own::{OwnAnswer, explain_own};
 pub use self::remedy::{Problem, Remedy};
 pub use self::report::{

@@ -11,6 +11,7 @@ use crate::blocking::run_blocking;
 use crate::call::Call;
 use crate::error::{ApiError, ApiResult};
 use crate::routes::Path;
+use crate::v1::client_dns;
 
 pub(super) async fn explain(call: Call, _: Path<0>, _: NoBody) -> ApiResult<OwnExplanation> {
     let params = call.params()?;
@@ -33,8 +34,16 @@ pub(super) async fn explain(call: Call, _: Path<0>, _: NoBody) -> ApiResult<OwnE
         .ok_or_else(missing)?;
     let config = call.streams().config();
     let now = call.now();
-    let answer = move || explain_own(&input, &config, &source, &question, now);
-    let OwnAnswer { allowed, text, group } = run_blocking(answer).await?;
+    let shared = Arc::clone(&input);
+    let source_id = source.id;
+    let name = question.dst.clone();
+    let answer = move || explain_own(&shared, &config, &source, &question, now);
+    let OwnAnswer { allowed, mut text, group } = run_blocking(answer).await?;
+    // A note on a destination without access would reveal that its name exists.
+    if allowed {
+        let notes = Box::pin(client_dns::notes(&call, &input, &[source_id], &name)).await;
+        text.extend(notes.iter().map(|(_, note)| format!(" Note: {note}.")));
+    }
     let request_url = group.as_ref().map(|group| request_url(call.server_url(), group));
     Ok(OwnExplanation { allowed, text, group, request_url })
 }

@@ -16,9 +16,9 @@ use crate::table::or_empty;
 /// Arguments of `policy explain`.
 #[derive(Debug, Args)]
 pub struct ExplainArgs {
-    /// Source: a user (alice@), group, tag, autogroup, node (name or ID), DNS name or IP address
+    /// Source: a person (name, email address or display name), group, tag, autogroup, node (name or ID), DNS name or IP address
     src: String,
-    /// Destination: same forms, a service, or a host of the policy; put an IPv6 address with a port
+    /// Destination: a URL, the same forms, a service, or a host of the policy; put an IPv6 address with a port
     /// in brackets
     #[arg(value_name = "DST[:PORT]")]
     dst: String,

@@ -7,6 +7,9 @@ use hydrascale_netmap::dns::{DnsSettings, extra_records, node_by_name, service_b
 use hydrascale_policy::explain::{Endpoint, ExplainErrorReason, Rulebook};
 use hydrascale_state::{AliasTarget, normal_domain};
 
+/// Maximum number of users that an error lists.
+const NAMES_MAX: usize = 10;
+
 /// Returns the ends that a name stands for; at least one.
 pub(super) fn resolve(
     context: NodeContext<'_>,
@@ -14,14 +17,42 @@ pub(super) fn resolve(
     name: &str,
 ) -> Result<Vec<Endpoint>, ExplainErrorReason> {
     let known = rulebook.resolve(name);
-    if !matches!(known, Err(ExplainErrorReason::Unknown(_))) {
+    if !matches!(known, Err(ExplainErrorReason::Unknown(_) | ExplainErrorReason::Format(_))) {
         return known;
     }
     let mut ends = Vec::new();
     for target in search(context, name) {
         ends.extend(rulebook.resolve(&target)?);
     }
-    if ends.is_empty() { known } else { Ok(ends) }
+    if !ends.is_empty() {
+        return Ok(ends);
+    }
+    by_display_name(context, name)?.map_or(known, |user| rulebook.resolve(&user))
+}
+
+/// Returns the name in the policy of the only user with this display name.
+fn by_display_name(
+    context: NodeContext<'_>,
+    text: &str,
+) -> Result<Option<String>, ExplainErrorReason> {
+    let wanted = text.to_lowercase();
+    let users = context.input.state.users();
+    let found = Vec::from_iter(users.filter(|user| user.display_name.to_lowercase() == wanted));
+    let mut names = Vec::from_iter(found.iter().map(|user| match user.login_name() {
+        name if name.contains('@') => name,
+        name => format!("{name}@"),
+    }));
+    if names.len() > 1 {
+        names.truncate(NAMES_MAX);
+        let remedies = names.join(", ");
+        return Err(ExplainErrorReason::Ambiguous { name: text.to_owned(), remedies });
+    }
+    Ok(names.pop())
+}
+
+/// Returns true if a client resolves the name only with Tailscale's DNS.
+pub fn needs_tailscale_dns(context: NodeContext<'_>, name: &str) -> bool {
+    !search(context, name).is_empty()
 }
 
 /// Returns the targets of a name as it is, or else below the first search domain that has it.

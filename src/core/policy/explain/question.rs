@@ -1,5 +1,7 @@
 //! Questions to the policy, and errors in them.
 
+mod url;
+
 use std::net::IpAddr;
 
 use hydrascale_types::tailcfg::PortRange;
@@ -203,6 +205,9 @@ pub enum ExplainErrorReason {
     /// Invalid port.
     #[error("invalid port {0:?}: specify a number from 1 to 65535")]
     Port(String),
+    /// A URL without a port, whose scheme has no usual one.
+    #[error("the port of {0:?} URLs is unknown: add the port after the host")]
+    Scheme(String),
     /// The protocol has no ports.
     #[error("protocol {0} has no ports: omit the port")]
     NoPorts(String),
@@ -212,16 +217,19 @@ pub enum ExplainErrorReason {
 }
 
 impl Question {
-    /// Parses a question; `dst` can end in a port.
+    /// Parses a question; `dst` can end in a port, or be a URL.
     ///
     /// # Errors
     /// Names the invalid part.
     pub fn parse(src: &str, dst: &str, proto: Option<&str>) -> Result<Self, ExplainError> {
         let at = |part| move |reason| ExplainError { part, reason };
-        let (dst, port) = split_port(dst.trim()).map_err(at(Part::Dst))?;
+        let url = url::authority(dst.trim()).transpose().map_err(at(Part::Dst))?;
+        let (dst, port) =
+            split_port(url.as_deref().unwrap_or_else(|| dst.trim())).map_err(at(Part::Dst))?;
         let protocol = proto
             .map(str::trim)
             .filter(|proto| !proto.is_empty())
+            .or_else(|| url.is_some().then_some("tcp"))
             .map(|proto| parse_protocol(&proto.to_lowercase()))
             .transpose()
             .map_err(|error| ExplainErrorReason::Protocol(error.to_string()))
