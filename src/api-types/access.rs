@@ -15,6 +15,8 @@ use crate::{Empty, Endpoint, IdText, NoBody};
 
 const GROUP: Parameter = path("name", Text, "Such as group:prod.");
 const REQUEST_ID: Parameter = path("requestId", Id, "");
+const REASON: Parameter =
+    query("reason", Text, "Reason for the decision, for the audit log; at most 100 bytes.");
 
 pub const GET_ACCESS_REPORT: Endpoint<NoBody, ReportResponse> =
     Endpoint::v1(Get, "/access/report", Read(Policy), "access.report")
@@ -74,19 +76,19 @@ pub const APPROVE_ACCESS: Endpoint<NoBody, AccessRequestJson, 1> =
     Endpoint::v1(Post, "/access/request/{id}/approve", WriteOwn(Some(Policy)), "access.approve")
         .sentence("approved", "approve access for %")
         .openapi("approveAccess", "Approve another user's request")
-        .parameters(&[REQUEST_ID]);
+        .parameters(&[REQUEST_ID, REASON]);
 
 pub const DENY_ACCESS: Endpoint<NoBody, AccessRequestJson, 1> =
     Endpoint::v1(Post, "/access/request/{id}/deny", WriteOwn(Some(Policy)), "access.deny")
         .sentence("denied", "deny access for %")
         .openapi("denyAccess", "Deny a request")
-        .parameters(&[REQUEST_ID]);
+        .parameters(&[REQUEST_ID, REASON]);
 
 pub const REVOKE_ACCESS: Endpoint<NoBody, AccessRequestJson, 1> =
     Endpoint::v1(Post, "/access/request/{id}/end", WriteOwn(Some(Policy)), "access.end")
         .sentence("revoked", "revoke access for %")
         .openapi("endAccess", "Withdraw a request, or revoke its access now")
-        .parameters(&[REQUEST_ID]);
+        .parameters(&[REQUEST_ID, REASON]);
 
 pub const APPROVE_ACCESS_FOR: Endpoint<ShorterTime, AccessRequestJson, 1> = Endpoint::v1(
     Post,
@@ -95,14 +97,14 @@ pub const APPROVE_ACCESS_FOR: Endpoint<ShorterTime, AccessRequestJson, 1> = Endp
     "access.approve",
 )
 .openapi("approveAccessFor", "Approve a request for less than the requested time")
-.parameters(&[REQUEST_ID])
+.parameters(&[REQUEST_ID, REASON])
 .validated_field("body");
 
 pub const SHORTEN_ACCESS: Endpoint<ShorterTime, AccessRequestJson, 1> =
     Endpoint::v1(Post, "/access/request/{id}/shorten", WriteOwn(Some(Policy)), "access.shorten")
         .sentence("shortened", "shorten access for %")
         .openapi("shortenAccess", "Make access expire earlier")
-        .parameters(&[REQUEST_ID])
+        .parameters(&[REQUEST_ID, REASON])
         .validated_field("body");
 
 pub const GRANT_ACCESS: Endpoint<NewGrant, AccessRequestJson> =
@@ -211,6 +213,9 @@ pub struct AccessRequestJson {
     /// Caller who revoked the access or withdrew the request.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub ended_by: String,
+    /// Reason that the audit log has recorded; only in the response to a decision.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub decision_reason: String,
     /// True if it is the caller's own request.
     pub is_own: bool,
     /// True if the caller can approve or deny it, and revoke its access.

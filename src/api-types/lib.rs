@@ -31,6 +31,7 @@ pub mod oidc;
 pub mod parameter;
 pub mod policy;
 pub mod preauthkeys;
+pub mod readable;
 pub mod reservations;
 pub mod restore;
 mod schema;
@@ -38,6 +39,7 @@ pub mod session;
 pub mod settings;
 pub mod tailnets;
 pub mod undo;
+pub mod usage;
 pub mod users;
 pub mod v2;
 

@@ -110,6 +110,7 @@ fn v1_routes() -> Routes {
         .merge(v1::undo::routes())
         .merge(v1::users::routes())
         .merge(v1::creators::routes())
+        .merge(v1::usage::routes())
         .merge(v1::reservations::routes())
         .merge(v1::oidc::routes())
         .merge(v1::preauthkeys::routes())

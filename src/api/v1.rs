@@ -34,4 +34,5 @@ pub(crate) mod settings;
 mod stolen;
 pub(crate) mod tailnets;
 pub(crate) mod undo;
+pub(crate) mod usage;
 pub(crate) mod users;

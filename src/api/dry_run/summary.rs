@@ -1,11 +1,9 @@
 //! Changed fields of a dry run as lines for people, with names instead of IDs.
 
-use std::time::Duration;
-
 use hydrascale_api_types::audit::FieldChange;
 use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::{Authority, State};
-use hydrascale_types::{NodeId, UserId, format_duration};
+use hydrascale_types::{NodeId, UserId};
 
 /// Describes changes between two states to one caller.
 pub(super) struct Summary<'a> {
@@ -21,7 +19,8 @@ impl Summary<'_> {
     }
 
     /// Returns `None` for a node that comes or goes, which the effects report.
-    fn line(&self, FieldChange { object, field, before, after }: &FieldChange) -> Option<String> {
+    fn line(&self, change: &FieldChange) -> Option<String> {
+        let FieldChange { object, before, .. } = change;
         let id_after = |kind: &str| object.strip_prefix(kind)?.parse::<u64>().ok();
         let mut subject = object.clone();
         if let Some(id) = id_after("node ").map(NodeId) {
@@ -35,18 +34,9 @@ impl Summary<'_> {
                 return Some(format!("{subject} is deleted"));
             }
         }
-        let [old, new] = [before, after].map(|value| self.value(field, value));
+        let [old, new] = change.values(|id| self.user_name(UserId(id)));
         let values = if before.is_empty() { new } else { format!("{old} -> {new}") };
-        Some(format!("{subject}, {}: {values}", field.replace(" in ms", "")))
-    }
-
-    fn value(&self, field: &str, value: &str) -> String {
-        match value.parse::<u64>() {
-            Ok(id) if field == "user" => self.user_name(UserId(id)),
-            Ok(ms) if field.contains(" in ms") => format_duration(Duration::from_millis(ms)),
-            Err(_) if value.is_empty() => "none".to_owned(),
-            Ok(_) | Err(_) => value.to_owned(),
-        }
+        Some(format!("{subject}, {}: {values}", change.label()))
     }
 
     fn user_name(&self, id: UserId) -> String {

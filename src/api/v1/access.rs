@@ -26,7 +26,7 @@ use hydrascale_types::{Timestamp, UserId};
 
 use super::nodes::permissions;
 use crate::blocking::run_blocking;
-use crate::body::parse_id;
+use crate::body::{checked_text, parse_id};
 use crate::call::Call;
 use crate::caller::Caller;
 use crate::error::{ApiError, ApiResult};
@@ -34,6 +34,9 @@ use crate::routes::{Path, Routes};
 
 const CONNECTIONS_CAN_LAST: &str = "open TCP connections can outlast this access, because another rule keeps the nodes \
      connected; new connections are refused as soon as it expires";
+
+/// Maximum length of the reason for a decision, which shares the audit target with the request.
+const REASON_BYTES_MAX: usize = 100;
 
 pub(crate) fn routes() -> Routes {
     Routes::default()
@@ -112,6 +115,7 @@ impl<'a> View<'a> {
             created_at: Timestamp::from_unix_ms(request.created_at_ms),
             decided_by: request.decided_by.clone(),
             ended_by: request.ended_by.clone(),
+            decision_reason: String::new(),
             warnings: Vec::new(),
             opens: Vec::new(),
             state,
@@ -204,17 +208,32 @@ async fn propose_decision(
 ) -> ApiResult<AccessRequestJson> {
     let state = call.state_for([Part::USERS, Part::SETTINGS]);
     let id = parse_id(id, "path.requestId")?;
+    let decision_reason = decision_reason(&call)?;
     let found = state.access_request(id);
     if let Some((user, request)) = found {
         let decided_ms = duration_ms.unwrap_or(request.duration_ms);
-        call.set_target(audit_target(user, &request.group, decided_ms, &request.reason));
+        // A long target is cut at its end, so the requester's text cannot displace the decider's.
+        let reasons = match decision_reason.as_str() {
+            "" => request.reason.clone(),
+            own => format!("{own} (requested for: {})", request.reason),
+        };
+        call.set_target(audit_target(user, &request.group, decided_ms, &reasons));
     }
     let group = found.map_or("", |(_, request)| &request.group);
     let view = View::new(&call, &state).await?;
     let matched = view.selectors(group, found.map(|(user, _)| user));
     let op = DecideAccess { id, state: next, matched, duration_ms };
     call.propose(op).await?;
-    respond(&call, id).await
+    Ok(AccessRequestJson { decision_reason, ..respond(&call, id).await? })
+}
+
+fn decision_reason(call: &Call) -> ApiResult<String> {
+    let reason = call.params()?.text("reason").map(|text| text.trim().to_owned());
+    if reason.as_ref().is_some_and(|text| text.len() > REASON_BYTES_MAX) {
+        let detail = format!("the reason is longer than {REASON_BYTES_MAX} bytes: shorten it");
+        return Err(ApiError::bad_request(detail).at("query.reason"));
+    }
+    checked_text(reason, "query.reason")
 }
 
 async fn grant(mut call: Call, _: Path<0>, body: NewGrant) -> ApiResult<AccessRequestJson> {
