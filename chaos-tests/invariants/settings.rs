@@ -37,6 +37,12 @@ pub(crate) fn check(operation: &Operation<'_>, found: &mut Vec<Violation>) {
             "an administrator has changed the limit of {key}"
         );
         if let Op::ChangeSettings(op) = op {
+            require!(
+                found,
+                Settings,
+                keeps_limit || !op.keeps_limits,
+                "{op:?} has changed a limit"
+            );
             let last = op.changes.iter().rfind(|change| change.key == key);
             let expected = last.map_or_else(|| Some(old.get(setting)), |change| change.value);
             require!(

@@ -7,6 +7,8 @@ use utoipa::ToSchema;
 
 use crate::Method::{Get, Patch};
 use crate::Permission::{Read, Write};
+use crate::parameter::Kind::Flag;
+use crate::parameter::query;
 use crate::{Endpoint, NoBody};
 
 pub const LIST_SETTINGS: Endpoint<NoBody, SettingList> =
@@ -15,7 +17,12 @@ pub const LIST_SETTINGS: Endpoint<NoBody, SettingList> =
 
 pub const CHANGE_SETTINGS: Endpoint<SettingChanges, SettingList> =
     Endpoint::v1(Patch, "/settings", Write(Settings), "settings.update")
-        .openapi("changeSettings", "Set or reset settings, and list those settings");
+        .openapi("changeSettings", "Set or reset settings, and list those settings")
+        .parameters(&[query(
+            "limit",
+            Flag,
+            "Changes the operator's limits. An operator implies it in an additional tailnet.",
+        )]);
 
 /// New values by key, written as in the configuration file. `null` resets a setting.
 #[derive(Clone, Serialize, Deserialize, ToSchema)]

@@ -64,7 +64,8 @@ impl<'a> Draw<'a> {
     }
 
     pub(super) fn change_settings(&self) -> Drawn<v1::ChangeSettings> {
-        Ok(v1::ChangeSettings { changes: self.several(3, || self.setting_change()) })
+        let changes = self.several(3, || self.setting_change());
+        Ok(v1::ChangeSettings { changes, keeps_limits: self.chance(30) })
     }
 
     fn setting_change(&self) -> v1::SettingChange {

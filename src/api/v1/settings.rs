@@ -6,12 +6,14 @@ use hydrascale_api_types::settings::{
 };
 use hydrascale_config::{SettingError, find_setting, parse_setting};
 use hydrascale_proto::state::v1::{ChangeSettings, SettingChange};
-use hydrascale_state::settings::{Setting, Source};
+use hydrascale_raft::FEATURE_LEVELS;
+use hydrascale_state::rights::{Area, Rights};
+use hydrascale_state::settings::{Limit, Setting, Source};
 use hydrascale_state::{Settings, State};
 use serde_json::Value;
 
 use crate::call::Call;
-use crate::error::{ApiError, ApiResult};
+use crate::error::{ApiError, ApiResult, ErrorKind};
 use crate::routes::{Path, Routes};
 
 pub(crate) fn routes() -> Routes {
@@ -38,16 +40,40 @@ async fn change(
             "the value of {key:.64} is not a whole number: send it as a string"
         )));
     }
-    let changes = body
+    let changes: Vec<SettingChange> = body
         .iter()
         .map(|(key, value)| parse_change(key, value))
         .collect::<Result<_, _>>()
         .map_err(|error| ApiError::bad_request(error.to_string()))?;
     call.set_target(Value::Object(body.clone()).to_string());
-    call.propose(ChangeSettings { changes }).await?;
+    let sets_limits = call.params()?.flag("limit")?;
+    let is_first = call.state_for([]).is_first();
+    if sets_limits {
+        check_limits(&call, is_first, &changes)?;
+    }
+    // Replicas of the previous version make every value of an operator a limit.
+    let can_keep = call.status().feature_level >= Some(FEATURE_LEVELS.max);
+    let keeps_limits = is_first && !sets_limits && can_keep;
+    call.propose(ChangeSettings { changes, keeps_limits }).await?;
     let mut list = show(&call, &call.newest_state());
     list.settings.retain(|setting| body.contains_key(&setting.key));
     Ok(list)
+}
+
+/// Refuses a request for limits that apply would store as plain values.
+fn check_limits(call: &Call, is_first: bool, changes: &[SettingChange]) -> ApiResult<()> {
+    let mut settings = changes.iter().filter_map(|change| Setting::from_key(&change.key));
+    if let Some(free) = settings.find(|setting| setting.definition().limit == Limit::Free) {
+        let detail = format!("{} cannot have a limit: set only its value", free.key());
+        return Err(ApiError::bad_request(detail).at("query.limit"));
+    }
+    let manages_tailnets = is_first && call.caller().rights().covers(Rights::write(Area::Tailnets));
+    if call.caller().is_local || call.is_operator() || manages_tailnets {
+        return Ok(());
+    }
+    let detail = "only an operator can change a limit: use the local socket of a replica, or a key \
+                  of the first tailnet with the scope tailnets";
+    Err(ApiError::new(ErrorKind::Forbidden, detail))
 }
 
 fn parse_change(key: &str, value: &Value) -> Result<SettingChange, SettingError> {

@@ -26,11 +26,16 @@ pub enum SettingsCommand {
         key: Option<String>,
     },
     /// Change a setting; the new value overrides the configuration file
+    ///
+    /// In an additional tailnet, an operator's value is also a limit for its administrators.
     Set(SetArgs),
     /// Return a setting to the operator's limit, the configuration file or its default
     Reset {
         /// Key of the setting; without it, reset key lifetime, automatic updates and device approval
         key: Option<String>,
+        /// Also remove the limit that an operator has set
+        #[arg(long, requires = "key")]
+        limit: bool,
     },
 }
 
@@ -42,6 +47,9 @@ pub struct SetArgs {
     key: Option<String>,
     /// New value, such as true, 10 or 90d
     value: Option<String>,
+    /// Make the value a limit that administrators cannot relax; only for operators
+    #[arg(long, requires = "key", conflicts_with = "SetFlags")]
+    limit: bool,
     #[command(flatten)]
     flags: SetFlags,
 }
@@ -86,8 +94,8 @@ pub async fn run(command: SettingsCommand, context: &mut Context<'_, '_>) -> any
             by_key::get(&key, context).await
         }
         SettingsCommand::Show { key: None } => show(context).await,
-        SettingsCommand::Set(SetArgs { key: Some(key), value, .. }) => {
-            by_key::change(key, value, context).await
+        SettingsCommand::Set(SetArgs { key: Some(key), value, limit, .. }) => {
+            by_key::change(key, value, limit, context).await
         }
         SettingsCommand::Set(SetArgs { key: None, flags, .. }) => {
             let call = GET_SETTINGS.call([&OWN_TAILNET]);
@@ -96,8 +104,10 @@ pub async fn run(command: SettingsCommand, context: &mut Context<'_, '_>) -> any
             let settings = context.api()?.send(call, &flags.into_request()).await?;
             context.out.result(&changes(&before, &settings), &settings)
         }
-        SettingsCommand::Reset { key: Some(key) } => by_key::change(key, None, context).await,
-        SettingsCommand::Reset { key: None } => {
+        SettingsCommand::Reset { key: Some(key), limit } => {
+            by_key::change(key, None, limit, context).await
+        }
+        SettingsCommand::Reset { key: None, .. } => {
             let question =
                 "Turn off device approval, and reset the key lifetime and automatic updates?";
             if !context.confirm(question, "Settings not changed")? {

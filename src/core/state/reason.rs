@@ -441,7 +441,8 @@ hydrascale_machine::reasons! {
     service_too_long(max) "a service can have at most {max} bytes: shorten its annotations";
     setting_beyond_limit(key, value, limit)
         "cannot set {key} to {value}: the operator's limit is {limit}; choose a value that is at \
-         least as strict, or ask the operator of the server to run `settings set {key} VALUE`";
+         least as strict, or ask the operator of the server to run `settings set {key} VALUE \
+         --limit`";
     setting_limit_unknown(key)
         "the replicas have not agreed on the limit of {key}: ask the operator of the server to set \
          the same value in all configuration files";

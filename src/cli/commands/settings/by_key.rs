@@ -46,6 +46,7 @@ pub(super) async fn get(key: &str, context: &mut Context<'_, '_>) -> anyhow::Res
 pub(super) async fn change(
     key: String,
     value: Option<String>,
+    is_limit: bool,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     if let Some(minutes) = value.as_deref().and_then(spell_minutes)
@@ -59,9 +60,24 @@ pub(super) async fn change(
         }
     }
     let changes = SettingChanges([(key, value.into())].into_iter().collect());
-    let list = context.api()?.send(CHANGE_SETTINGS.call([]), &changes).await?;
+    let call = CHANGE_SETTINGS.call([]).optional_query("limit", is_limit.then_some(true));
+    let before = match is_limit {
+        true => Vec::new(),
+        false => context.api()?.call(LIST_SETTINGS.call([])).await?.settings,
+    };
+    let list = context.api()?.send(call, &changes).await?;
+    context.warn(&Vec::from_iter(list.settings.iter().filter_map(|new| new_limit(&before, new))));
     let text = table(&list.settings).render(context.out.table_style());
     context.out.result(&text, &list)
+}
+
+/// Describes a limit that was set without `--limit`: in an additional tailnet, or before an upgrade
+/// from 0.2.0 is finalized.
+fn new_limit(before: &[SettingJson], new: &SettingJson) -> Option<String> {
+    let SettingJson { key, limit, .. } = new;
+    let old = before.iter().find(|old| old.key == *key)?;
+    let limit = limit.as_ref().filter(|_| old.limit != *limit)?;
+    Some(format!("the limit of {key} is now {limit}, which administrators cannot relax"))
 }
 
 /// Returns true for a period that is by default unlimited, or at least a day.

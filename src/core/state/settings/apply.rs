@@ -11,9 +11,10 @@ use crate::reason;
 use crate::rights::{Area, Rights};
 use crate::settings::{Limit, SetBy, Setting, level_of_key, store, store_api_value};
 
-/// Returns the feature level of the newest setting in a command.
+/// Returns the feature level of the newest setting or field in a command.
 pub(crate) fn change_level(op: &ChangeSettings) -> u32 {
-    op.changes.iter().map(|change| level_of_key(&change.key)).fold(FEATURE_LEVELS.min, u32::max)
+    let least = if op.keeps_limits { FEATURE_LEVELS.max } else { FEATURE_LEVELS.min };
+    op.changes.iter().map(|change| level_of_key(&change.key)).fold(least, u32::max)
 }
 
 /// Returns the setting that a command names.
@@ -31,7 +32,7 @@ impl Txn<'_> {
             if let Some(value) = change.value.filter(|value| !definition.kind.accepts(*value)) {
                 return Err(invalid(reason::setting_out_of_range(definition.key, value)));
             }
-            if definition.limit != Limit::Free && self.is_operator() {
+            if definition.limit != Limit::Free && self.is_operator() && !op.keeps_limits {
                 // The operator's value replaces the administrators' value.
                 store(&mut row.operator_limits, setting, change.value);
                 self.set_api_value(&mut row, setting, None)?;

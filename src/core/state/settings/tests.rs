@@ -201,3 +201,15 @@ fn the_guide_lists_every_setting() {
     }
     assert_eq!(guide, expected, "run this test with UPDATE_GOLDENS=1");
 }
+
+#[test]
+fn an_operator_can_keep_the_limits_only_at_the_new_feature_level() {
+    let key = Setting::NodesPerUser.key().to_owned();
+    let changes = vec![v1::SettingChange { key, value: Some(3) }];
+    let change = Op::from(v1::ChangeSettings { changes, keeps_limits: true });
+    assert_eq!(required_level(&change), hydrascale_machine::FEATURE_LEVELS.max);
+    let mut net = Tailnet::new();
+    net.ok(change);
+    assert_eq!(nodes_per_user(&net), (3, Source::Api));
+    assert_eq!(net.state.setting_limit(Setting::NodesPerUser), None);
+}

@@ -161,7 +161,8 @@ pub fn with_key(key_id: u64, op: impl Into<Op>) -> Op {
 
 /// Sets a setting to an encoded value, or resets it.
 pub fn change_setting(key: &str, value: Option<u64>) -> Op {
-    v1::ChangeSettings { changes: vec![v1::SettingChange { key: key.to_owned(), value }] }.into()
+    let changes = vec![v1::SettingChange { key: key.to_owned(), value }];
+    v1::ChangeSettings { changes, keeps_limits: false }.into()
 }
 
 /// Wraps a command as the API does for a request with this credential.
