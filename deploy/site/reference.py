@@ -17,8 +17,6 @@ from pages import ROOT
 START_LIMIT_S = 60
 # A setting of the top level, active or commented out.
 TOP_KEY = re.compile(r"^(?:# )?([a-z][a-z0-9_]*):(?: |$)", re.M)
-# Options of every command, which only the first section shows.
-GLOBAL_OPTION = re.compile(r"^ +(?:-\w, )?--(?:config <FILE>|output <FORMAT>|force|wide|help)(?![\w-]).*\n(?: {10}.*\n)*\n?", re.M)
 # The head of a table of `metrics!`, and the row of a metric with labels.
 METRIC_TABLE = re.compile(r'struct \w+(?:, prefix "(\w+)")? \{')
 METRIC_ROW = re.compile(r': (?:Family|CounterBy)<(.*)> = "(\w+)",\s*"([^"]+)"')
@@ -145,15 +143,14 @@ def commands(executable):
         listed = "".join(re.findall(r"^Commands:\n((?:  .*\n)+)", usage, re.M)) if words else run("help", "--all")
         children = [child for child in re.findall(r"^  (\S+)", listed, re.M) if child != "help"]
         if words:
-            usage = GLOBAL_OPTION.sub("", usage).replace("\nOptions:\n\n", "\n").removesuffix("Options:\n")
             yield f"{'#' * min(len(words) + 1, 4)} {' '.join(words)}\n\n"
             yield "".join(prose(paragraph) + "\n\n" for paragraph in about.strip().split("\n\n"))
         yield f"```text\nUsage:{usage.rstrip()}\n```\n\n"
         for child in children:
             yield from describe([*words, child])
 
-    page = "# Command line\n\nThis page is generated from `hydrascale --help`. The options of the first block apply to all\n"
-    page += "commands. [The headscale reference](../docs/reference/headscale.md#command-line) lists the differences from headscale's command line.\n\n"
+    page = "# Command line\n\nThis page is generated from `hydrascale --help`.\n"
+    page += "[The headscale reference](../docs/reference/headscale.md#command-line) lists the differences from headscale's command line.\n\n"
     return page + "".join(describe([]))
 
 

@@ -28,7 +28,7 @@ pub struct GlobalArgs {
     /// Same as --yes, but also disconnects the clients of a replica that is being removed
     #[arg(long, global = true)]
     pub(super) force: bool,
-    /// Print tables with all their columns, and do not wrap them
+    /// Print tables with all their columns, and do not wrap them on a terminal
     #[arg(long, global = true)]
     pub(super) wide: bool,
     /// Follows from `--dry-run`, `--yes`, `--force` and the terminal.

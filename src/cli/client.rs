@@ -38,7 +38,7 @@ use crate::value::Value;
 
 pub use self::address::AddressError;
 pub(crate) use self::enforcers::Enforcers;
-pub(crate) use self::review::{Question, Review, WriteMode};
+pub(crate) use self::review::{Batch, Question, Review, WriteMode};
 
 /// Maximum size of a response; a list of 100,000 nodes is smaller.
 const RESPONSE_BYTES_MAX: usize = 512 << 20;

@@ -15,6 +15,7 @@ pub mod dns;
 pub mod federated_identities;
 pub mod groups;
 pub mod health;
+pub mod keys;
 pub mod login;
 pub mod nodes;
 pub mod oauth_clients;

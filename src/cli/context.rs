@@ -15,7 +15,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::args::GlobalArgs;
-use crate::client::{ApiClient, Enforcers, Question, Review, WriteMode};
+use crate::client::{ApiClient, Batch, Enforcers, Question, Review, WriteMode};
 use crate::effects;
 use crate::output::Output;
 use crate::progress::Progress;
@@ -230,6 +230,11 @@ impl<'a, 'b> Context<'a, 'b> {
         };
         self.out.hint(&format!("\n{text}"));
         Ok(())
+    }
+
+    /// Makes the client ask once before the routine changes of a command with many targets.
+    pub(super) fn start_batch(&mut self, count: usize) -> Arc<Batch> {
+        Arc::clone(self.review.batch.insert(Arc::new(Batch::new(count))))
     }
 
     /// Like [`Self::confirm`], but the user must type `name`, and another answer is an error.

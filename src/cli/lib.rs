@@ -13,6 +13,8 @@ mod csv;
 mod effects;
 mod enforcement;
 mod format;
+mod idle;
+mod lockout;
 mod names;
 mod output;
 mod plural;

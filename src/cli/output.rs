@@ -138,7 +138,8 @@ impl<'a> Output<'a> {
     /// Returns the style of tables. Scripts for headscale get them at their full width.
     pub fn table_style(&self) -> TableStyle {
         let omits_zone = self.form == OutputForm::Protobuf;
-        TableStyle { has_color: self.is_terminal, is_wide: self.is_wide || omits_zone, omits_zone }
+        let is_wide = self.is_wide || omits_zone;
+        TableStyle { has_color: self.is_terminal, is_wide, is_piped: !self.is_terminal, omits_zone }
     }
 
     /// Returns true if a result could not be written because its reader has closed the pipe.

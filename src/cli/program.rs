@@ -6,6 +6,8 @@ mod argv;
 mod command;
 mod completion;
 mod dry_run;
+mod global_flags;
+mod guesses;
 mod help;
 mod version;
 mod wait;
@@ -103,7 +105,7 @@ pub fn run<C: Subcommand>(
             let result = execute(command, invocation);
             finish(result.or_else(|error| print_if_stopped(error, out)), out)
         }
-        Err(error) => usage(&error, &tree, out),
+        Err(error) => usage(&error, &tree, &argv, out),
     }
 }
 
@@ -139,7 +141,12 @@ pub fn name(called: &str) -> &'static str {
 }
 
 /// Prints requested help or version text as a result, and invalid arguments as an error.
-fn usage(error: &clap::Error, tree: &clap::Command, out: &mut Output<'_>) -> anyhow::Result<u8> {
+fn usage(
+    error: &clap::Error,
+    tree: &clap::Command,
+    argv: &[String],
+    out: &mut Output<'_>,
+) -> anyhow::Result<u8> {
     let text = error.render();
     let is_requested = matches!(
         error.kind(),
@@ -150,19 +157,10 @@ fn usage(error: &clap::Error, tree: &clap::Command, out: &mut Output<'_>) -> any
     if is_requested {
         return finish(out.text(text), out);
     }
-    let full_name = full_name(error, tree);
-    out.usage_error(&text.to_string(), full_name.as_deref().or_else(|| similar_word(error)));
+    let unknown = error.get(ContextKind::InvalidSubcommand);
+    let meant = unknown.and_then(|word| guesses::meant(tree, argv, &word.to_string()));
+    out.usage_error(&text.to_string(), meant.as_deref().or_else(|| similar_word(error)));
     Ok(1)
-}
-
-/// Returns the full name of an unknown command that exactly one group has.
-fn full_name(error: &clap::Error, tree: &clap::Command) -> Option<String> {
-    let word = error.get(ContextKind::InvalidSubcommand)?.to_string();
-    let mut groups = tree.get_subcommands().filter(|group| {
-        !group.is_hide_set() && group.get_name() != "help" && group.find_subcommand(&word).is_some()
-    });
-    let group = groups.next()?;
-    groups.next().is_none().then(|| format!("{} {word}", group.get_name()))
 }
 
 /// Returns the valid command, flag or value that is most similar to the invalid one.

@@ -7,7 +7,7 @@ use crate::program::TAILNET_COMMANDS;
 const PROGRAM: &str = "hydrascale ";
 /// Commands that apply to one tailnet, in addition to [`TAILNET_COMMANDS`].
 const OTHER_TAILNET_COMMANDS: &[&str] =
-    &["api", "audit", "export", "groups", "oidc grace", "status", "whoami"];
+    &["api", "audit", "export", "groups", "keys", "oidc grace", "status", "whoami"];
 /// Commands that apply to the whole cluster.
 const CLUSTER_COMMANDS: &[&str] =
     &["apikeys create --scope tailnets", "backup", "certificate", "cluster", "oidc", "tailnets"];

@@ -21,6 +21,8 @@ pub struct TableStyle {
     pub has_color: bool,
     /// True if all columns are printed, and no cell is wrapped.
     pub is_wide: bool,
+    /// True if the table goes to a pipe or a file, where no cell is wrapped.
+    pub is_piped: bool,
     /// True if times are printed as headscale prints them: in UTC, without saying so.
     pub omits_zone: bool,
 }
@@ -131,7 +133,7 @@ impl Table {
         if let Some(first) = table.column_mut(0) {
             first.set_padding((0, 1));
         }
-        if !style.is_wide {
+        if !style.is_wide && !style.is_piped {
             let widths = fitted_widths(&table);
             for (column, width) in table.column_iter_mut().zip(widths) {
                 let padded = width.saturating_add(column.padding_width());
@@ -176,7 +178,8 @@ fn minimum_width(table: &comfy_table::Table, column: usize, word_max: usize) -> 
 
 /// Returns true for a key, an ID, a hash or an address, which users copy into other commands.
 fn is_identifier(word: &str) -> bool {
-    word.starts_with("hskey-")
+    let credentials = ["hskey-", "api-key:", "auth-key:", "client:", "join-token:"];
+    credentials.iter().any(|prefix| word.starts_with(prefix))
         || word.chars().all(|c| c.is_ascii_hexdigit() || ".:/,[]".contains(c))
 }
 
@@ -193,7 +196,8 @@ fn styled(text: &str, color: Option<Color>, wanted: bool) -> comfy_table::Cell {
 mod tests {
     use super::*;
 
-    const COLORED: TableStyle = TableStyle { has_color: true, is_wide: false, omits_zone: false };
+    const COLORED: TableStyle =
+        TableStyle { has_color: true, is_wide: false, is_piped: false, omits_zone: false };
 
     proptest::proptest! {
         #[test]

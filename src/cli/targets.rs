@@ -148,25 +148,30 @@ impl Target for (u64, String) {
     }
 }
 
+/// Removes the targets that are named again.
+pub(crate) fn distinct<T: Target>(mut targets: Vec<T>) -> Vec<T> {
+    let mut seen = BTreeSet::new();
+    targets.retain(|target| seen.insert(target.identity()));
+    targets
+}
+
 /// Runs a command once per target, in order, and stops at the first error. After a dry run or a
-/// declined question, it continues with the next target.
+/// declined question about one target, it continues with the next target.
 pub(crate) async fn for_each<'a, 'b, T: Target>(
-    mut targets: Vec<T>,
+    targets: Vec<T>,
     context: &mut Context<'a, 'b>,
     run: impl AsyncFn(T, &mut Context<'a, 'b>) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let mut seen = BTreeSet::new();
-    targets.retain(|target| seen.insert(target.identity()));
+    let targets = distinct(targets);
     let count = targets.len();
     if count > 1 && context.is_dry_run() {
         context.out.hint("Each target is previewed separately. The combined effect may be larger.");
-    } else if count > ROUTINE_TARGETS_MAX && context.shows_preview() {
-        let question = format!("This command changes {count} objects. Continue?");
-        if !context.out.confirm(&question)? {
-            bail!(ClientError::Declined("Nothing was changed".to_owned()));
-        }
     }
+    let batch = (count > ROUTINE_TARGETS_MAX).then(|| context.start_batch(count));
     for (index, target) in targets.into_iter().enumerate() {
+        if batch.as_ref().is_some_and(|batch| batch.is_declined()) {
+            break;
+        }
         if index > 0 {
             context.out.separate_results()?;
         }

@@ -127,6 +127,11 @@ pub(super) fn lifetime_ms(lifetime: Duration) -> u64 {
     u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX)
 }
 
+/// Formats a measured time. From one second on, it omits the milliseconds.
+pub(super) fn age(ms: u64) -> String {
+    if ms < 1000 { format!("{ms} ms") } else { duration(Duration::from_secs(ms / 1000)) }
+}
+
 /// Returns a warning if a new key has no lifetime. In the settings, 0 means "never" instead.
 pub(super) fn zero_lifetime_warning(lifetime: Duration) -> Option<String> {
     let text = "the key has already expired, because --expiration is 0; create another with a \

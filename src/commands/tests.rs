@@ -14,28 +14,38 @@ mod dry_run;
 mod examples;
 mod files;
 mod forms;
+mod guesses;
 mod guides;
 mod headscale;
 mod help;
+mod keys;
+mod lockout;
 mod logins;
 mod messages;
 mod policy_edit;
 mod prune;
 mod releases;
 mod removal;
+mod settings;
 mod status;
 mod tables;
 mod transfer;
 mod typed_values;
 mod undo;
 mod updates;
+mod users;
 mod verbs;
+mod webhooks;
 
 use std::ffi::OsString;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use axum::Router;
+use axum::body::{Body, to_bytes};
+use axum::extract::Request;
+use axum::middleware::{Next, from_fn};
+use axum::response::Response;
 use hydrascale_api::Access;
 use hydrascale_api::testing::TestTailnet;
 use hydrascale_config::{Config, Environment};
@@ -65,11 +75,21 @@ fn environment(pairs: &[(&str, &str)]) -> Environment {
 
 /// Runs a command and returns its exit code, output and error output.
 fn call(environment: &Environment, line: &str, input: &str) -> (u8, String, String) {
+    call_on(environment, line, input, false)
+}
+
+/// Like [`call`]; `is_terminal` tells if standard output counts as a terminal.
+fn call_on(
+    environment: &Environment,
+    line: &str,
+    input: &str,
+    is_terminal: bool,
+) -> (u8, String, String) {
     let argv: Vec<OsString> = split(line).into_iter().map(OsString::from).collect();
     let mut out = Vec::new();
     let mut err = Vec::new();
     let mut input = input.as_bytes();
-    let mut output = Output::new(&mut out, &mut err, &mut input, false);
+    let mut output = Output::new(&mut out, &mut err, &mut input, is_terminal);
     let code = run(&argv, environment, &hooks(), &mut output);
     (code, String::from_utf8(out).unwrap(), String::from_utf8(err).unwrap())
 }
@@ -117,6 +137,28 @@ fn serve_router(world: TestTailnet, router: Router, socket: &Path) {
         let _world = world;
         axum::serve(listener, router).await.unwrap();
     });
+}
+
+/// Serves the API, and edits the responses for one path.
+fn serve_edited(
+    world: TestTailnet,
+    socket: &Path,
+    path: &'static str,
+    edit: fn(&mut serde_json::Value),
+) {
+    let layer = from_fn(move |request: Request, next: Next| async move {
+        let is_edited = request.uri().path() == path;
+        let response = next.run(request).await;
+        if !is_edited {
+            return response;
+        }
+        let bytes = to_bytes(response.into_body(), usize::MAX).await.unwrap();
+        let mut json: serde_json::Value = serde_json::from_slice(&bytes).unwrap();
+        edit(&mut json);
+        Response::new(Body::from(json.to_string()))
+    });
+    let router = world.router(Access::LocalTrust).layer(layer);
+    serve_router(world, router, socket);
 }
 
 /// Serves the API to callers with a key, and returns its URL.

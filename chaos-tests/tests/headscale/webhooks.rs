@@ -57,7 +57,7 @@ async fn outage(context: Context) -> Result<()> {
     let endpoint = Process::start("endpoint", python, &context.scratch().join("endpoint.log"))?;
     receive(&endpoint, "userRestored").await?;
     tailnet.kill_leader().await?;
-    for line in ["nodes delete -i 1", "users destroy -n bob", "webhooks test 1"] {
+    for line in ["nodes delete -i 1", "users destroy -n bob", "webhooks test 1 --wait 0s"] {
         tailnet.administer(line).await?;
     }
     check_events(&receive(&endpoint, "test event").await?)?;

@@ -1,21 +1,25 @@
 //! Review of changes. Every write passes through here, so no command implements `--dry-run` or the
 //! question before a risky change.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use hydrascale_api_types::Call;
 use hydrascale_api_types::dry_run::DryRun;
+use hydrascale_api_types::{Call, NoBody};
 use hyper::StatusCode;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
 use super::{ApiClient, ApiRequest, ApiResponse, ClientError, Enforcers};
 use crate::suggestions::TargetFlags;
-use crate::{Output, effects};
+use crate::{Output, effects, lockout};
 
 /// Time that `--dry-run` gets in addition to `cli.timeout`: a replica's own limit for a request.
 const DRY_RUN_TIME: Duration = Duration::from_secs(30);
+
+/// Answer that accepts a lockout. A habitual `y` is not enough.
+const LOCKOUT_ANSWER: &str = "confirm";
+const DECLINED: &str = "Nothing was changed";
 
 /// What the client does with a write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,6 +42,32 @@ pub(crate) enum Question {
     Name { text: String, name: String },
 }
 
+/// Command with many targets. Those that have no question of their own share one.
+pub(crate) struct Batch {
+    count: usize,
+    is_accepted: OnceLock<bool>,
+}
+
+impl Batch {
+    pub(crate) const fn new(count: usize) -> Self {
+        Self { count, is_accepted: OnceLock::new() }
+    }
+
+    pub(crate) fn is_declined(&self) -> bool {
+        self.is_accepted.get() == Some(&false)
+    }
+
+    fn ask_once(&self) -> Result<(), ClientError> {
+        if self.is_accepted.get().is_some() {
+            return Ok(());
+        }
+        let question = format!("This command changes {} objects. Continue?", self.count);
+        let answer = Output::with_standard_streams(|out| out.confirm(&question));
+        self.is_accepted.get_or_init(|| matches!(answer, Ok(true)));
+        require_yes(answer, DECLINED)
+    }
+}
+
 type Describe = dyn Fn(&serde_json::Value) -> Option<String> + Send + Sync;
 
 /// How the running command wants its write to be reviewed.
@@ -46,6 +76,7 @@ pub(crate) struct Review {
     pub(crate) mode: WriteMode,
     /// Question that is asked even if the change is not risky.
     pub(crate) question: Option<Question>,
+    pub(crate) batch: Option<Arc<Batch>>,
     /// Describes the response that the write would get.
     pub(crate) describe: Option<Arc<Describe>>,
     /// Flags for the commands that a preview suggests.
@@ -78,6 +109,11 @@ impl ApiClient {
         body: &Q,
     ) -> Result<DryRun, ClientError> {
         self.require_dry_run(&ApiRequest::with_body(call, body)?).await
+    }
+
+    /// Like [`Self::dry_run`], for an endpoint that takes no body.
+    pub(crate) async fn preview<R>(&self, call: Call<NoBody, R>) -> Result<DryRun, ClientError> {
+        self.require_dry_run(&ApiRequest::new(&call)).await
     }
 
     /// Returns a client that sends writes at once.
@@ -170,26 +206,29 @@ impl Review {
     fn ask_if_needed(&self, forecast: Forecast) -> Result<Option<String>, ClientError> {
         match forecast {
             Forecast::Known(dry_run) if self.question.is_some() || dry_run.effects.is_risky() => {
-                self.ask(&format!("{}\n\n", self.render(&dry_run)))?;
+                self.ask(&format!("{}\n\n", self.render(&dry_run)), lockout::warning(&dry_run))?;
                 return Ok(Some(dry_run.fingerprint));
             }
-            Forecast::Unknown(reason) => self.ask(&format!("{}\n", effects::unknown(&reason)))?,
-            Forecast::Refused if self.question.is_some() => self.ask("")?,
-            Forecast::Known(_) | Forecast::Refused => {}
+            Forecast::Unknown(reason) => {
+                self.ask(&format!("{}\n", effects::unknown(&reason)), None)?
+            }
+            Forecast::Refused if self.question.is_some() => self.ask("", None)?,
+            Forecast::Known(_) => self.batch.as_ref().map_or(Ok(()), |batch| batch.ask_once())?,
+            Forecast::Refused => {}
         }
         Ok(None)
     }
 
     fn ask_again(&self, dry_run: DryRun) -> Result<Option<String>, ClientError> {
         let text = self.render(&dry_run);
-        self.ask(&format!(
-            "\nNothing was applied, because the effects have changed:\n\n{text}\n\n"
-        ))?;
+        let preview =
+            format!("\nNothing was applied, because the effects have changed:\n\n{text}\n\n");
+        self.ask(&preview, lockout::warning(&dry_run))?;
         Ok(Some(dry_run.fingerprint))
     }
 
     /// Asks on the terminal of the process. Only a yes is not an error.
-    fn ask(&self, preview: &str) -> Result<(), ClientError> {
+    fn ask(&self, preview: &str, lockout: Option<&str>) -> Result<(), ClientError> {
         let prompt = |text: &str| self.target.add_to(&format!("{preview}{text}"));
         let (text, declined) = match &self.question {
             Some(Question::Name { text, name }) => {
@@ -197,13 +236,16 @@ impl Review {
                     .map_err(|error| ClientError::Unanswered(error.into()));
             }
             Some(Question::YesOrNo { text, declined }) => (text.as_str(), declined.as_str()),
-            None => ("Apply this change?", "Nothing was changed"),
+            None => ("Apply this change?", DECLINED),
         };
-        match Output::with_standard_streams(|out| out.confirm(&prompt(text))) {
-            Ok(true) => Ok(()),
-            Ok(false) => Err(ClientError::Declined(declined.to_owned())),
-            Err(error) => Err(ClientError::Unanswered(error.into())),
-        }
+        let answer = Output::with_standard_streams(|out| match lockout {
+            None => out.confirm(&prompt(text)),
+            Some(warning) => {
+                let question = format!("{text} {warning} Type \"{LOCKOUT_ANSWER}\" to continue:");
+                Ok(out.ask(&prompt(&question))?.eq_ignore_ascii_case(LOCKOUT_ANSWER))
+            }
+        });
+        require_yes(answer, declined)
     }
 
     fn render(&self, dry_run: &DryRun) -> String {
@@ -212,5 +254,14 @@ impl Review {
             Some(response) => format!("{}\n\n{text}", response.trim_end()),
             None => text,
         }
+    }
+}
+
+/// `declined` is the result of the command if the answer is no.
+fn require_yes(answer: anyhow::Result<bool>, declined: &str) -> Result<(), ClientError> {
+    match answer {
+        Ok(true) => Ok(()),
+        Ok(false) => Err(ClientError::Declined(declined.to_owned())),
+        Err(error) => Err(ClientError::Unanswered(error.into())),
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
+use hydrascale_api_types::Call;
 use hydrascale_api_types::access::{
     APPROVE_ACCESS, APPROVE_ACCESS_FOR, AccessRequestJson, DENY_ACCESS, GET_ACCESS_REQUEST,
     GRANT_ACCESS, LIST_ACCESS_REQUESTS, LIST_REQUESTABLE_GROUPS, NewGrant, NewRequest,
@@ -114,9 +115,29 @@ pub struct Selection {
     /// The request's user, its group (group:NAME), both, or its ID
     #[arg(required = true, num_args = 1..=2, value_name = "REQUEST")]
     words: Vec<String>,
+    /// Reason for your decision, for the audit log
+    #[arg(short, long)]
+    reason: Option<String>,
 }
 
 impl Selection {
+    /// Adds the reason to the request of a decision.
+    fn explained<Q, R>(&self, call: Call<Q, R>) -> Call<Q, R> {
+        call.optional_query("reason", self.reason.as_ref())
+    }
+
+    /// Prints the result of a decision. A replica of version 0.2.0 ignores its reason.
+    fn report(
+        &self,
+        request: &AccessRequestJson,
+        context: &mut Context<'_, '_>,
+    ) -> anyhow::Result<()> {
+        if self.reason.as_ref().is_some_and(|reason| reason.trim() != request.decision_reason) {
+            context.warn(&["the reason was not recorded: upgrade the server".to_owned()]);
+        }
+        context.out.result(&outcome(request), request)
+    }
+
     /// Returns the only request in one of these states that all words match.
     async fn find(
         &self,
@@ -144,7 +165,7 @@ impl Selection {
 pub async fn run(command: AccessCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     use RequestState::{Active, Waiting};
     let api = context.api()?;
-    let request = match command {
+    let (which, request) = match command {
         AccessCommand::Groups(command) => return groups::run(command, context).await,
         AccessCommand::Report(args) => return args.run(context).await,
         AccessCommand::List { all } => return list(all, context).await,
@@ -155,26 +176,34 @@ pub async fn run(command: AccessCommand, context: &mut Context<'_, '_>) -> anyho
         AccessCommand::Shorten { which, to } => {
             let id = which.find(api, &[Active]).await?.id;
             let body = ShorterTime { duration_ms: time::lifetime_ms(to) };
-            api.send(SHORTEN_ACCESS.call([&id]), &body).await?
+            let request = api.send(which.explained(SHORTEN_ACCESS.call([&id])), &body).await?;
+            (which, request)
         }
         AccessCommand::Deny(which) => {
             let id = which.find(api, &[Waiting]).await?.id;
-            api.call(DENY_ACCESS.call([&id])).await?
+            let request = api.call(which.explained(DENY_ACCESS.call([&id]))).await?;
+            (which, request)
         }
         AccessCommand::Revoke(which) => {
             let id = which.find(api, &[Waiting, Active]).await?.id;
-            api.call(REVOKE_ACCESS.call([&id])).await?
+            let request = api.call(which.explained(REVOKE_ACCESS.call([&id]))).await?;
+            (which, request)
         }
-        AccessCommand::Grant { user, terms } => {
-            let body = NewGrant {
-                user: users::find_id(api, &user).await?.into(),
-                duration_ms: terms.duration_ms(api).await?,
-                group: terms.group,
-                reason: terms.reason,
-            };
-            api.send(GRANT_ACCESS.call([]), &body).await?
-        }
+        AccessCommand::Grant { user, terms } => return grant(&user, terms, context).await,
     };
+    context.warn(&request.warnings);
+    which.report(&request, context)
+}
+
+async fn grant(user: &str, terms: Terms, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    let api = context.api()?;
+    let body = NewGrant {
+        user: users::find_id(api, user).await?.into(),
+        duration_ms: terms.duration_ms(api).await?,
+        group: terms.group,
+        reason: terms.reason,
+    };
+    let request = api.send(GRANT_ACCESS.call([]), &body).await?;
     context.warn(&request.warnings);
     context.out.result(&outcome(&request), &request)
 }
@@ -218,11 +247,12 @@ async fn approve(
     let api = context.api()?;
     let request = match shorter_ms {
         Some(duration_ms) => {
-            api.send(APPROVE_ACCESS_FOR.call([&id]), &ShorterTime { duration_ms }).await?
+            api.send(which.explained(APPROVE_ACCESS_FOR.call([&id])), &ShorterTime { duration_ms })
+                .await?
         }
-        None => api.call(APPROVE_ACCESS.call([&id])).await?,
+        None => api.call(which.explained(APPROVE_ACCESS.call([&id]))).await?,
     };
-    context.out.result(&outcome(&request), &request)
+    which.report(&request, context)
 }
 
 fn length(ms: u64) -> String {

@@ -11,6 +11,7 @@ use hydrascale_api_types::{ApiKeyJson, IdText};
 
 use crate::client::ApiClient;
 use crate::context::Context;
+use crate::lockout::caller_last;
 use crate::table::Table;
 use crate::targets::{Kind, Target, for_each, is_key};
 use crate::time;
@@ -121,14 +122,22 @@ pub async fn run(command: ApikeysCommand, context: &mut Context<'_, '_>) -> anyh
         }
         ApikeysCommand::Expire(which) => {
             let keys = find(context.api()?, which).await?;
+            let body = |id: u64| ExpireRequest { prefix: None, id: Some(IdText::from(id)) };
+            let keys = caller_last(keys, context, async |api, key| {
+                Ok(api.dry_run(&EXPIRE_API_KEY.call([]), &body(key.id)).await?)
+            })
+            .await?;
             for_each(keys, context, async |key, context| {
-                let body = ExpireRequest { prefix: None, id: Some(IdText::from(key.id)) };
-                expire(body, &format!("Expired API key {}", key.prefix), context).await
+                expire(body(key.id), &format!("Expired API key {}", key.prefix), context).await
             })
             .await
         }
         ApikeysCommand::Delete(which) => {
             let keys = find(context.api()?, which).await?;
+            let keys = caller_last(keys, context, async |api, key| {
+                Ok(api.preview(DELETE_API_KEY.call([&key.prefix])).await?)
+            })
+            .await?;
             for_each(keys, context, async |key, context| {
                 let sentence =
                     context.wording(format!("Deleted API key {}", key.prefix), "Key deleted");
@@ -181,13 +190,22 @@ async fn list(names: &[String], context: &mut Context<'_, '_>) -> anyhow::Result
             time::expiry(key.expiration, "-"),
             time::shown(key.created_at).into(),
             time::shown(key.last_seen).into(),
-            key.scopes.join(", ").into(),
+            scopes(key).into(),
             key.user_id.as_deref().unwrap_or_default().into(),
             key.description.as_str().into(),
         ];
         table.row(cells.into_iter().take(columns));
     }
     context.out.list(&table, &keys)
+}
+
+/// A key without scopes has the scope `all`, as far as the role of its user allows.
+fn scopes(key: &ApiKeyJson) -> String {
+    match (key.scopes.as_slice(), &key.user_id) {
+        ([], None) => "all".to_owned(),
+        ([], Some(_)) => "by the user's role".to_owned(),
+        (scopes, _) => scopes.join(", "),
+    }
 }
 
 async fn find(api: &ApiClient, mut which: KeyArgs) -> anyhow::Result<Vec<ApiKeyJson>> {

@@ -25,11 +25,14 @@ use crate::time;
 pub enum AuditCommand {
     /// List changes and refused attempts, newest first
     List(ListArgs),
-    /// Print all records as JSON lines, oldest first
+    /// Print records as JSON lines, oldest first
     Export {
         /// Print only records with a greater ID, to continue an export
         #[arg(long, value_name = "ID", default_value_t = 0)]
         after: u64,
+        /// Conditions on the records.
+        #[command(flatten)]
+        filter: Filter,
     },
     /// Verify the hash chains to check that no record was edited or removed
     Verify {
@@ -41,7 +44,18 @@ pub enum AuditCommand {
 /// Arguments of `audit list`.
 #[derive(Debug, Args)]
 pub struct ListArgs {
-    /// Show only actors that contain this text, such as an email address or a key prefix
+    #[command(flatten)]
+    filter: Filter,
+    /// Number of records, at most 1000
+    #[arg(long, default_value_t = 50)]
+    limit: u32,
+}
+
+/// Conditions on the records of `audit list` and `audit export`.
+#[derive(Debug, Default, PartialEq, Eq, Args)]
+pub struct Filter {
+    /// Show only this actor: a person by any name, email address or ID, with all their sign-ins and
+    /// keys; or else actors that contain the text, such as a key prefix
     #[arg(long)]
     actor: Option<String>,
     /// Show only actions that contain this text, such as node.delete or policy
@@ -65,23 +79,25 @@ pub struct ListArgs {
     /// Show records until this time; a date means the start of that day
     #[arg(long, value_name = "TIME", value_parser = time::parse_past)]
     until: Option<Timestamp>,
-    /// List only records with a lower ID, to get the next page
+    /// Show only records with a lower ID, to get the next page
     #[arg(long, value_name = "ID")]
     before: Option<u64>,
-    /// Number of records, at most 1000
-    #[arg(long, default_value_t = 50)]
-    limit: u32,
 }
 
 /// Runs a command of this group.
 pub async fn run(command: AuditCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     match command {
         AuditCommand::List(args) => list(args, context).await,
-        AuditCommand::Export { after } => {
+        AuditCommand::Export { after, filter } => {
+            if filter != Filter::default() {
+                context
+                    .out
+                    .note("A filtered export lacks records, so `audit verify` may refuse it.");
+            }
             let (api, out, _) = context.api_and_output()?;
             let print =
                 |record: &AuditRecord| Ok(writeln!(out, "{}", serde_json::to_string(record)?)?);
-            for_each_record(api, after, print).await
+            for_each_record(api, after, &filter, print).await
         }
         AuditCommand::Verify { file } => verify(file.as_deref(), context).await,
     }
@@ -91,11 +107,12 @@ pub async fn run(command: AuditCommand, context: &mut Context<'_, '_>) -> anyhow
 async fn for_each_record(
     api: &ApiClient,
     after: u64,
+    filter: &Filter,
     mut visit: impl FnMut(&AuditRecord) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     let mut next = Some(after.to_string());
     while let Some(after) = next {
-        let call = LIST_AUDIT_RECORDS.call([]).query("limit", 1000);
+        let call = build_call(filter, 1000);
         let page = api.call(call.query("after", after)).await?;
         page.records.iter().try_for_each(&mut visit)?;
         next = page.next;
@@ -109,7 +126,7 @@ async fn verify(file: Option<&Path>, context: &mut Context<'_, '_>) -> anyhow::R
         Some(path) => verify_file(path, &mut verifier)?,
         None => {
             let push = |record: &AuditRecord| Ok(verifier.push(record)?);
-            for_each_record(context.api()?, 0, push).await?;
+            for_each_record(context.api()?, 0, &Filter::default(), push).await?;
         }
     }
     let chains = verifier.finish()?;
@@ -141,8 +158,10 @@ fn verify_file(path: &Path, verifier: &mut Verifier) -> anyhow::Result<()> {
 }
 
 async fn list(args: ListArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let is_reversed = args.since.zip(args.until).is_some_and(|(since, until)| since > until);
-    let RecordsResponse { records, next, .. } = context.api()?.call(build_call(args)).await?;
+    let ListArgs { filter, limit } = args;
+    let is_reversed = filter.since.zip(filter.until).is_some_and(|(since, until)| since > until);
+    let RecordsResponse { records, next, .. } =
+        context.api()?.call(build_call(&filter, limit)).await?;
     let names = match context.out.is_text() {
         true => Box::pin(fetch_names(context.api()?, &records)).await.unwrap_or_default(),
         false => BTreeMap::new(),
@@ -161,7 +180,7 @@ async fn list(args: ListArgs, context: &mut Context<'_, '_>) -> anyhow::Result<(
             record.action.as_str().into(),
             target(record, &names).into(),
             result(record),
-            changes(record).into(),
+            changes(record, &names).into(),
         ]);
     }
     context.out.list(&table, &records)?;
@@ -215,19 +234,19 @@ fn target(record: &AuditRecord, names: &BTreeMap<String, String>) -> String {
     Vec::from_iter(record.target.split(", ").map(named)).join(", ")
 }
 
-fn build_call(args: ListArgs) -> Call<NoBody, RecordsResponse> {
+fn build_call(filter: &Filter, limit: u32) -> Call<NoBody, RecordsResponse> {
     LIST_AUDIT_RECORDS
         .call([])
-        .query("limit", args.limit)
-        .optional_query("actor", args.actor)
-        .optional_query("action", args.action)
-        .optional_query("target", args.target)
-        .optional_query("object", args.object)
-        .optional_query("result", args.result)
-        .optional_query("source", args.source)
-        .optional_query("since", args.since)
-        .optional_query("until", args.until)
-        .optional_query("before", args.before)
+        .query("limit", limit)
+        .optional_query("actor", filter.actor.as_ref())
+        .optional_query("action", filter.action.as_ref())
+        .optional_query("target", filter.target.as_ref())
+        .optional_query("object", filter.object.as_ref())
+        .optional_query("result", filter.result.as_ref())
+        .optional_query("source", filter.source.as_ref())
+        .optional_query("since", filter.since)
+        .optional_query("until", filter.until)
+        .optional_query("before", filter.before)
 }
 
 fn result(record: &AuditRecord) -> Cell {
@@ -248,12 +267,14 @@ fn result(record: &AuditRecord) -> Cell {
 }
 
 /// Describes the first changed fields; the machine-readable output has all.
-fn changes(record: &AuditRecord) -> String {
+fn changes(record: &AuditRecord, names: &BTreeMap<String, String>) -> String {
     const SHOWN: usize = 2;
     let all = &record.changes;
     let describe = |change: &FieldChange| {
-        let FieldChange { field, before, after, .. } = change;
-        format!("{field}: {before:.40} -> {after:.40}")
+        let [before, after] = change.values(|id| {
+            names.get(&format!("user {id}")).map_or_else(|| id.to_string(), String::clone)
+        });
+        format!("{}: {before:.40} -> {after:.40}", change.label())
     };
     let mut texts: Vec<String> = all.iter().take(SHOWN).map(describe).collect();
     texts.extend((all.len() > SHOWN).then(|| "...".to_owned()));

@@ -22,6 +22,7 @@ pub use self::removal::{RemoveArgs, ReplaceArgs, WaitArgs};
 pub use self::reset_time::ResetTimeArgs;
 pub use self::tokens::JoinTokenCommand;
 pub use self::upgrade::{CheckArgs, UpgradeCommand};
+use super::status::StatusArgs;
 use crate::context::Context;
 
 /// The `cluster` commands that call the API.
@@ -76,7 +77,7 @@ pub enum ClusterCommand {
     #[command(subcommand)]
     Upgrade(UpgradeCommand),
     /// Show the status of the cluster and its replicas
-    Status,
+    Status(StatusArgs),
     /// Show the leaders, outages and relayed traffic of the last hour
     History,
     /// List other clusters under this URL, and the changes that only this cluster has
@@ -111,7 +112,7 @@ pub async fn run(command: ClusterCommand, context: &mut Context<'_, '_>) -> anyh
         ClusterCommand::RotateCa(args) => keys::rotate_authority(args, context).await,
         ClusterCommand::ResetTime(args) => reset_time::reset_time(args, context).await,
         ClusterCommand::Upgrade(command) => upgrade::run(command, context).await,
-        ClusterCommand::Status => status::status(context).await,
+        ClusterCommand::Status(args) => status::status(args, context).await,
         ClusterCommand::History => history::history(context).await,
         ClusterCommand::Conflicts => conflicts::list(context).await,
         ClusterCommand::Keep { survivor } => conflicts::keep(survivor, context).await,

@@ -3,11 +3,14 @@
 mod take_over;
 
 use clap::Subcommand;
-use hydrascale_api_types::creators::{EntityJson, GET_LINEAGE, REVOKE_STOLEN, RevokeRequest};
+use hydrascale_api_types::creators::{
+    EntityJson, GET_LINEAGE, REVOKE_STOLEN, RevokeRequest, TAKE_OVER,
+};
 use hydrascale_state::secret::{PREFIX_DIGITS, SecretKind};
 
 use super::nodes;
 use crate::context::Context;
+use crate::lockout::caller_last;
 use crate::table::{Table, TableStyle};
 use crate::targets::for_each;
 
@@ -49,12 +52,21 @@ pub async fn run(command: CredentialsCommand, context: &mut Context<'_, '_>) -> 
             .await
         }
         CredentialsCommand::Revoke { names, with_nodes } => {
+            let names = caller_last(names, context, async |api, name| {
+                let call = REVOKE_STOLEN.call([&without_secret(name)]);
+                Ok(api.dry_run(&call, &RevokeRequest { with_nodes }).await?)
+            })
+            .await?;
             for_each(names, context, async |name, context| {
                 revoke(&without_secret(&name), with_nodes, context).await
             })
             .await
         }
         CredentialsCommand::TakeOver { names } => {
+            let names = caller_last(names, context, async |api, name| {
+                Ok(api.preview(TAKE_OVER.call([&without_secret(name)])).await?)
+            })
+            .await?;
             for_each(names, context, async |name, context| {
                 take_over::run(&without_secret(&name), context).await
             })

@@ -33,6 +33,12 @@ pub enum DnsCommand {
     /// Manage DNS records; the same as `dns add`, `dns list` and `dns delete`
     #[command(subcommand, hide = true)]
     Records(RecordsCommand),
+    /// Show the DNS settings and the records; with names or with -o, only the records
+    Get {
+        /// Show only the records with these names
+        #[arg(value_name = "NAME")]
+        names: Vec<String>,
+    },
     /// Show the name servers, the search domains and the other DNS settings in effect
     Settings {
         /// Show the settings, profiles and records that apply to this node
@@ -84,6 +90,14 @@ pub async fn run(command: DnsCommand, context: &mut Context<'_, '_>) -> anyhow::
     match command {
         DnsCommand::Record(command) | DnsCommand::Records(command) => {
             run_records(command, context).await
+        }
+        DnsCommand::Get { names } => {
+            // Scripts read the list of records.
+            if names.is_empty() && context.out.is_text() {
+                settings::show(context).await?;
+                context.out.separate_results()?;
+            }
+            run_records(RecordsCommand::List { names }, context).await
         }
         DnsCommand::Settings { node: None } => settings::show(context).await,
         DnsCommand::Settings { node: Some(node) } => settings::show_node(&node, context).await,

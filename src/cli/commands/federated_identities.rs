@@ -12,7 +12,9 @@ use hydrascale_config::OutputForm;
 
 use super::oauth_clients::{ClientArgs, add_details, label, list_of_type};
 use crate::args::without_empty;
+use crate::client::ApiClient;
 use crate::context::Context;
+use crate::lockout::caller_last;
 use crate::table::Table;
 use crate::targets::{Kind, for_each};
 use crate::value::Value;
@@ -140,10 +142,18 @@ pub async fn run(
         FederatedIdentitiesCommand::List { names } => list(&names, context).await,
         FederatedIdentitiesCommand::Update { which, settings, no_claims } => {
             let ids = which.ids(&IDENTITIES, FEDERATED, context).await?;
-            for_each(ids, context, async |id, context| {
-                let mut old = get(context, &id).await?;
+            let request = async |api: &ApiClient, id: &str| {
+                let mut old = get(api, id).await?;
                 old.custom_claim_rules.retain(|_, _| !no_claims);
-                let body = settings.clone().into_request(old)?;
+                settings.clone().into_request(old)
+            };
+            let ids = caller_last(ids, context, async |api, id| {
+                let body = request(api, id).await?;
+                Ok(api.dry_run(&UPDATE_KEY.call([&OWN_TAILNET, id]), &body).await?)
+            })
+            .await?;
+            for_each(ids, context, async |id, context| {
+                let body = request(context.api()?, &id).await?;
                 let call = UPDATE_KEY.call([&OWN_TAILNET, &id]);
                 let changed = context.api()?.send(call, &body).await?;
                 context.warn(&changed.warnings);
@@ -154,22 +164,23 @@ pub async fn run(
         }
         FederatedIdentitiesCommand::Delete(which) => {
             let ids = which.ids(&IDENTITIES, FEDERATED, context).await?;
+            let ids = super::oauth_clients::order_deletions(ids, context).await?;
             for_each(ids, context, async |id, context| delete(context, &id).await).await
         }
     }
 }
 
 async fn delete(context: &mut Context<'_, '_>, id: &str) -> anyhow::Result<()> {
-    let key = get(context, id).await?;
+    let key = get(context.api()?, id).await?;
     let answer = context.api()?.call(DELETE_KEY.call([&OWN_TAILNET, &id])).await?;
     context.warn(&answer.warnings);
     let text = format!("Deleted federated identity {}", label(&key));
     context.out.result(&text, &Value::object(&[("id", id)]))
 }
 
-async fn get(context: &mut Context<'_, '_>, id: &str) -> anyhow::Result<KeyJson> {
+async fn get(api: &ApiClient, id: &str) -> anyhow::Result<KeyJson> {
     let call = GET_KEY.call([&OWN_TAILNET, &id]);
-    let key = context.api()?.call(call).await?;
+    let key = api.call(call).await?;
     ensure!(
         key.key_type == FEDERATED,
         "{id} is not the id of a federated identity: see `federated-identities list`"

@@ -12,7 +12,9 @@ use hydrascale_state::secret::PREFIX_DIGITS;
 
 use super::users::find_id;
 use crate::args::without_empty;
+use crate::client::ApiClient;
 use crate::context::Context;
+use crate::lockout::caller_last;
 use crate::table::Table;
 use crate::targets::{Kind, for_each};
 use crate::time;
@@ -124,6 +126,18 @@ pub struct Changes {
     description: Option<String>,
 }
 
+impl Changes {
+    fn into_request(self, old: KeyJson) -> KeyRequest {
+        KeyRequest {
+            key_type: Some(KEY_TYPE.to_owned()),
+            scopes: Some(self.scopes.map_or(old.scopes, without_empty)),
+            tags: Some(self.tags.map_or(old.tags, without_empty)),
+            description: self.description.or(Some(old.description)),
+            ..KeyRequest::default()
+        }
+    }
+}
+
 /// Runs a command of this group.
 pub async fn run(
     command: OauthClientsCommand,
@@ -134,35 +148,32 @@ pub async fn run(
     context.out.set_form(OutputForm::RestApi);
     match command {
         OauthClientsCommand::Create { name, scopes, tags, description, user } => {
-            let creator_id = match &user {
-                Some(user) => Some(find_id(context.api()?, user).await?),
-                None => None,
-            };
-            let body = KeyRequest {
+            let request = KeyRequest {
                 key_type: Some(KEY_TYPE.to_owned()),
                 scopes: Some(scopes),
                 tags: Some(tags),
                 description: description.or(name),
-                creator_id,
                 ..KeyRequest::default()
             };
-            let made = context.api()?.send(CREATE_KEY.call([&OWN_TAILNET]), &body).await?;
-            context.warn(&made.warnings);
-            let text = format!(
-                "OAuth client {} created.\nSecret (shown once, store it now): {}",
-                made.id,
-                made.key.as_deref().unwrap_or_default()
-            );
-            context.out.result(&text, &made)
+            create(request, user.as_deref(), context).await
         }
         OauthClientsCommand::List { names } => list(&names, context).await,
         OauthClientsCommand::Update { which, changes } => {
             let ids = which.ids(&CLIENTS, KEY_TYPE, context).await?;
+            let ids = caller_last(ids, context, async |api, id| {
+                let body = changes.clone().into_request(get(api, id).await?);
+                Ok(api.dry_run(&UPDATE_KEY.call([&OWN_TAILNET, id]), &body).await?)
+            })
+            .await?;
             for_each(ids, context, async |id, context| update(context, &id, changes.clone()).await)
                 .await
         }
         OauthClientsCommand::Rotate(which) => {
             let ids = which.ids(&CLIENTS, KEY_TYPE, context).await?;
+            let ids = caller_last(ids, context, async |api, id| {
+                Ok(api.preview(ROTATE_CLIENT_SECRET.call([id])).await?)
+            })
+            .await?;
             for_each(ids, context, async |id, context| {
                 let answer = context.api()?.call(ROTATE_CLIENT_SECRET.call([&id])).await?;
                 context.out.result(&answer.key, &answer)
@@ -171,13 +182,43 @@ pub async fn run(
         }
         OauthClientsCommand::Delete(which) => {
             let ids = which.ids(&CLIENTS, KEY_TYPE, context).await?;
+            let ids = order_deletions(ids, context).await?;
             for_each(ids, context, async |id, context| delete(context, &id).await).await
         }
     }
 }
 
+async fn create(
+    mut body: KeyRequest,
+    user: Option<&str>,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
+    if let Some(user) = user {
+        body.creator_id = Some(find_id(context.api()?, user).await?);
+    }
+    let made = context.api()?.send(CREATE_KEY.call([&OWN_TAILNET]), &body).await?;
+    context.warn(&made.warnings);
+    let text = format!(
+        "OAuth client {} created.\nSecret (shown once, store it now): {}",
+        made.id,
+        made.key.as_deref().unwrap_or_default()
+    );
+    context.out.result(&text, &made)
+}
+
+/// Orders OAuth clients or federated identities so that the caller's own is deleted last.
+pub(super) async fn order_deletions(
+    ids: Vec<String>,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<Vec<String>> {
+    caller_last(ids, context, async |api, id| {
+        Ok(api.preview(DELETE_KEY.call([&OWN_TAILNET, id])).await?)
+    })
+    .await
+}
+
 async fn delete(context: &mut Context<'_, '_>, id: &str) -> anyhow::Result<()> {
-    let key = get(context, id).await?;
+    let key = get(context.api()?, id).await?;
     let answer = context.api()?.call(DELETE_KEY.call([&OWN_TAILNET, &id])).await?;
     context.warn(&answer.warnings);
     let text = context.wording(
@@ -187,9 +228,9 @@ async fn delete(context: &mut Context<'_, '_>, id: &str) -> anyhow::Result<()> {
     context.out.result(&text, &Value::object(&[("id", id)]))
 }
 
-async fn get(context: &mut Context<'_, '_>, id: &str) -> anyhow::Result<KeyJson> {
+async fn get(api: &ApiClient, id: &str) -> anyhow::Result<KeyJson> {
     let call = GET_KEY.call([&OWN_TAILNET, &id]);
-    let key = context.api()?.call(call).await?;
+    let key = api.call(call).await?;
     ensure!(
         key.key_type == KEY_TYPE,
         "{id} is not the id of an OAuth client: see `oauth-clients list`"
@@ -198,14 +239,7 @@ async fn get(context: &mut Context<'_, '_>, id: &str) -> anyhow::Result<KeyJson>
 }
 
 async fn update(context: &mut Context<'_, '_>, id: &str, changes: Changes) -> anyhow::Result<()> {
-    let old = get(context, id).await?;
-    let body = KeyRequest {
-        key_type: Some(KEY_TYPE.to_owned()),
-        scopes: Some(changes.scopes.map_or(old.scopes, without_empty)),
-        tags: Some(changes.tags.map_or(old.tags, without_empty)),
-        description: changes.description.or(Some(old.description)),
-        ..KeyRequest::default()
-    };
+    let body = changes.into_request(get(context.api()?, id).await?);
     let call = UPDATE_KEY.call([&OWN_TAILNET, &id]);
     let changed = context.api()?.send(call, &body).await?;
     context.warn(&changed.warnings);

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::ensure;
+use clap::Args;
 use hydrascale_api_types::access::{LIST_ACCESS_REQUESTS, RequestState};
 use hydrascale_api_types::cluster::{ClusterReport, GET_CLUSTER_STATUS};
 use hydrascale_api_types::dns::profiles::LIST_DNS_PROFILES;
@@ -11,7 +12,7 @@ use hydrascale_api_types::logins::LIST_PENDING_LOGINS;
 use hydrascale_api_types::nodes::LIST_NODES;
 use hydrascale_api_types::session::{GET_SESSION, SessionResponse};
 use hydrascale_api_types::{Call, NoBody, NodeJson};
-use hydrascale_findings::Finding;
+use hydrascale_findings::{Finding, Severity};
 use hydrascale_state::FIRST_TAILNET_NAME;
 use hydrascale_state::rights::Rights;
 use serde::Serialize;
@@ -21,6 +22,23 @@ use super::nodes::is_expired;
 use crate::client::{ApiClient, ClientError};
 use crate::context::Context;
 use crate::plural::counted;
+
+/// Arguments of `status` and `cluster status`.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct StatusArgs {
+    /// Fail if an error is shown [default: fail only without a quorum]
+    #[arg(long)]
+    check: bool,
+}
+
+impl StatusArgs {
+    /// Fails if the caller has asked for that, and one of the findings is an error.
+    pub(super) fn check(self, findings: &[Finding]) -> anyhow::Result<()> {
+        let errors = findings.iter().filter(|finding| finding.severity == Severity::Error).count();
+        ensure!(!self.check || errors == 0, "the cluster reports {}", counted(errors, "error"));
+        Ok(())
+    }
+}
 
 /// Result of the command. Parts that the caller may not read are `None`.
 #[derive(Serialize)]
@@ -67,7 +85,7 @@ struct ClusterHealth {
 }
 
 /// Prints the overview, and fails if it shows that the cluster has no quorum.
-pub async fn run(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+pub async fn run(args: StatusArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let status = Status::fetch(context.api()?).await?;
     context.out.result(&status.render(), &status)?;
     if status.nodes.is_none() {
@@ -75,11 +93,19 @@ pub async fn run(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
             "This overview shows only what you have permission to read (see `hydrascale whoami`).",
         );
     }
+    let Some(cluster) = status.cluster else {
+        if args.check {
+            context
+                .out
+                .note("The cluster was not checked: that needs cluster:read in the first tailnet.");
+        }
+        return Ok(());
+    };
     ensure!(
-        status.cluster.is_none_or(|cluster| cluster.quorum),
+        cluster.quorum,
         "the cluster has no quorum: run `hydrascale cluster status` to see which replicas are down"
     );
-    Ok(())
+    args.check(&cluster.findings)
 }
 
 /// Skips a request for which the caller lacks the rights, which the audit log would record.

@@ -4,6 +4,7 @@ pub mod sso;
 
 use anyhow::ensure;
 use clap::{Args, Subcommand};
+use hydrascale_api_types::readable::format_amount;
 use hydrascale_api_types::tailnets::{
     CREATE_TAILNET, DELETE_TAILNET, GET_TAILNET, LIST_RESERVED_NAMES, LIST_TAILNETS, NewTailnet,
     RELEASE_TAILNET_NAME, TailnetChange, TailnetJson, UPDATE_TAILNET,
@@ -272,10 +273,11 @@ async fn release(name: &str, context: &mut Context<'_, '_>) -> anyhow::Result<()
         "The next tailnet named {name} gets the URL and the token issuer of the deleted one. \
          Release the name?"
     );
-    ensure!(
-        context.skips_prompts() || context.is_dry_run() || context.out.confirm(&question)?,
-        "the name stays reserved"
-    );
+    let is_accepted = match context.shows_preview() {
+        true => context.confirm(&question, "The name stays reserved")?,
+        false => context.skips_prompts() || context.out.confirm(&question)?,
+    };
+    ensure!(is_accepted, "the name stays reserved");
     let answer = context.api()?.call(RELEASE_TAILNET_NAME.call([&name])).await?;
     context.out.result(&format!("Name {name} released"), &answer)
 }
@@ -296,10 +298,13 @@ fn describe(tailnet: &TailnetJson) -> String {
         tailnet.providers.iter().map(|(name, rules)| ("Sign-in", sso::describe(name, rules))),
     );
     let unlimited = tailnet.usage.iter().filter(|(name, _)| !tailnet.quotas.contains_key(*name));
-    facts.extend(unlimited.map(|(name, used)| ("Usage", format!("{name}: {used}"))));
-    facts.extend(tailnet.quotas.iter().map(|(name, max)| match tailnet.usage.get(name) {
-        Some(used) => ("Quota", format!("{name}: {used} of {max}")),
-        None => ("Quota", format!("{name}: {max}")),
+    facts.extend(
+        unlimited.map(|(name, used)| ("Usage", format!("{name}: {}", format_amount(name, *used)))),
+    );
+    facts.extend(tailnet.quotas.iter().map(|(name, max)| {
+        let amounts = tailnet.usage.get(name).into_iter().chain([max]);
+        let amounts = Vec::from_iter(amounts.map(|amount| format_amount(name, *amount)));
+        ("Quota", format!("{name}: {}", amounts.join(" of ")))
     }));
     facts.extend(tailnet.warnings.iter().map(|warning| ("Warning", warning.clone())));
     let facts = facts.iter().filter(|(_, value)| !value.is_empty());

@@ -26,7 +26,8 @@ pub struct UndoArgs {
     /// ID of the audit record to undo, from `audit list`
     #[arg(required_unless_present = "actor", conflicts_with_all = ["actor", "since"])]
     record: Option<u64>,
-    /// Undo all changes of this user, API key prefix or OAuth client, or of this actor in `audit list`
+    /// Undo all changes of this person (by any name, email address or ID, with all their sign-ins and
+    /// keys), API key prefix or OAuth client, or of this actor in `audit list`
     #[arg(long, requires = "since")]
     actor: Option<String>,
     /// Undo the changes since this time, such as 30m, 2027-01-31 or 2027-01-31T09:30:00Z

@@ -1,6 +1,8 @@
 //! The `users` commands.
 
+mod create;
 mod link;
+mod list;
 mod lookup;
 mod offboard;
 mod show;
@@ -9,23 +11,23 @@ use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use hydrascale_api_types::nodes::LIST_NODES;
 use hydrascale_api_types::users::{
-    CREATE_USER, CreateRequest, DELETE_USER, LIST_USERS, RENAME_USER, RESTORE_USER, SET_USER_ROLE,
-    SUSPEND_USER, UserResponse,
+    DELETE_USER, LIST_USERS, RENAME_USER, RESTORE_USER, SET_USER_ROLE, SUSPEND_USER, UserResponse,
 };
 use hydrascale_api_types::{Endpoint, NoBody, UserJson};
 
 use super::credentials::TakeOverArgs;
-use super::groups::{self, GROUPS};
 use super::nodes::if_allowed;
 use super::undo::{RestoreArgs, deleted};
-use crate::args::{Spelling, parse_group};
+use crate::args::Spelling;
 use crate::client::{ApiClient, ClientError};
 use crate::context::Context;
+use crate::lockout::caller_last;
 use crate::table::{Table, or_empty};
 use crate::targets::{Target, for_each};
-use crate::time;
 
+pub use self::create::CreateArgs;
 pub use self::link::LinkArgs;
+pub use self::list::FilterArgs;
 pub(crate) use self::lookup::{find, find_any, find_id, find_if_allowed, parameter};
 pub use self::offboard::OffboardArgs;
 
@@ -104,39 +106,6 @@ pub struct RoleArgs {
     secrets: TakeOverArgs,
 }
 
-/// Arguments of `users create`.
-#[derive(Debug, Args)]
-pub struct CreateArgs {
-    /// Name of the user
-    name: String,
-    /// Display name of the user
-    #[arg(short, long, default_value = "")]
-    display_name: String,
-    /// Email address of the user
-    #[arg(short, long, default_value = "")]
-    email: String,
-    /// URL of the user's profile picture
-    #[arg(short, long, default_value = "")]
-    picture_url: String,
-}
-
-/// Arguments of `users list`.
-#[derive(Debug, Args)]
-pub struct FilterArgs {
-    /// Show only the user with this ID
-    #[arg(short, long)]
-    identifier: Option<u64>,
-    /// Show only the user with this name
-    #[arg(short, long)]
-    name: Option<String>,
-    /// Show only users with this email address
-    #[arg(short, long)]
-    email: Option<String>,
-    /// Show only members of this group
-    #[arg(long, value_parser = parse_group)]
-    group: Option<String>,
-}
-
 /// Arguments of `users rename`.
 #[derive(Debug, Args)]
 pub struct RenameArgs {
@@ -194,10 +163,10 @@ pub async fn run(
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     match command {
-        UsersCommand::Create(args) => create(args, context).await,
-        UsersCommand::List(filter) => list(filter, spelling, context).await,
+        UsersCommand::Create(args) => create::run(args, context).await,
+        UsersCommand::List(filter) => list::run(filter, spelling, context).await,
         UsersCommand::Show { users, filter } if users.is_empty() => {
-            list(filter, spelling, context).await
+            list::run(filter, spelling, context).await
         }
         UsersCommand::Show { users, .. } => {
             let users = find_all(context.api()?, &users).await?;
@@ -209,6 +178,10 @@ pub async fn run(
             if users.len() > 1 {
                 check_no_nodes(context.api()?, &users).await?;
             }
+            let users = caller_last(users, context, async |api, user| {
+                Ok(api.preview(DELETE_USER.call([&user.id])).await?)
+            })
+            .await?;
             for_each(users, context, async |user, context| delete(&user, context).await).await
         }
         UsersCommand::Deleted => deleted::list_users(context).await,
@@ -239,6 +212,10 @@ async fn set_suspended(
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     let users = args.find(context.api()?).await?;
+    let users = caller_last(users, context, async |api, user| {
+        Ok(api.preview(endpoint.call([&user.id])).await?)
+    })
+    .await?;
     for_each(users, context, async |user, context| {
         let answer = context.api()?.call(endpoint.call([&user.id])).await?;
         let name = label(&user);
@@ -271,64 +248,6 @@ async fn list_roles(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
         let role = or_empty(user.role.as_ref());
         table.row([user.id.to_string(), user.name.clone(), role].map(Into::into));
     }
-    context.out.list(&table, &users)
-}
-
-async fn create(args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let body = CreateRequest {
-        name: Some(args.name),
-        display_name: Some(args.display_name),
-        email: Some(args.email),
-        picture_url: Some(args.picture_url),
-    };
-    let made = context.api()?.send(CREATE_USER.call([]), &body).await?;
-    context.warn(&made.warnings);
-    let user = made.user;
-    if context.is_headscale() {
-        context.out.hint(&format!("The user has the id {}.", user.id));
-        return context.out.result("User created", &user);
-    }
-    let sentence = format!("Created user {} (ID {})", user.name, user.id);
-    context.out.result(&sentence, &user)
-}
-
-async fn list(
-    filter: FilterArgs,
-    spelling: Spelling,
-    context: &mut Context<'_, '_>,
-) -> anyhow::Result<()> {
-    let all = LIST_USERS.call([]);
-    let id = filter.identifier.filter(|id| *id != 0);
-    let call = match (id, filter.name) {
-        (Some(id), _) => all.query("id", id),
-        (None, Some(name)) => all.query("name", name),
-        (None, None) => all.optional_query("email", filter.email),
-    };
-    let mut users = context.api()?.call(call).await?.users;
-    if let Some(name) = &filter.group {
-        let all = groups::fetch(context.api()?).await?;
-        let group = GROUPS.find(&all, name)?;
-        users.retain(|user| groups::contains(group, user));
-    }
-    let mut table = Table::new(match spelling {
-        Spelling::Current => &["ID", "Name", "Username", "Email", "Created"],
-        Spelling::Old => &["ID", "Name", "Created"],
-    });
-    for user in &users {
-        let id = user.id.to_string();
-        let created = time::shown(user.created_at);
-        let texts: &[&str] = match spelling {
-            Spelling::Current => &[&id, &user.display_name, &user.name, &user.email, &created],
-            Spelling::Old => &[&id, &user.name, &created],
-        };
-        table.row(texts.iter().copied().map(Into::into));
-    }
-    // Any sign-on can bring groups, so they would change the table of an unchanged installation.
-    if !context.is_headscale() {
-        table.optional_column("Groups", &users, |user| user.groups.join("\n"));
-    }
-    table.optional_column("Suspended by", &users, |user| user.suspended_by.join("\n"));
-    table.optional_column("Reason", &users, |user| or_empty(user.suspension_reason.as_ref()));
     context.out.list(&table, &users)
 }
 

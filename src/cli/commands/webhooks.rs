@@ -1,16 +1,20 @@
 //! The `webhooks` commands.
 
+mod test_event;
+
 use clap::Subcommand;
 use hydrascale_api_types::v2::OWN_TAILNET;
 use hydrascale_api_types::v2::webhooks::{
-    CREATE_WEBHOOK, CreateRequest, DELETE_WEBHOOK, LIST_WEBHOOKS, ROTATE_SECRET, TEST_WEBHOOK,
-    UPDATE_WEBHOOK, UpdateRequest, WebhookJson,
+    CREATE_WEBHOOK, CreateRequest, DELETE_WEBHOOK, LIST_WEBHOOKS, ROTATE_SECRET, UPDATE_WEBHOOK,
+    UpdateRequest, WebhookJson,
 };
 
 use crate::client::ApiClient;
 use crate::context::Context;
-use crate::table::Table;
+use crate::table::{Table, or_empty};
 use crate::targets::{Kind, Reference, for_each};
+
+pub use self::test_event::TestArgs;
 
 const WEBHOOKS: Kind<WebhookJson> = Kind {
     noun: "webhook",
@@ -51,11 +55,8 @@ pub enum WebhooksCommand {
         #[arg(long, value_delimiter = ',', required = true)]
         events: Vec<String>,
     },
-    /// Send a test event
-    Test {
-        /// URL or ID of the webhook
-        webhook: String,
-    },
+    /// Send a test event, and report whether it was delivered
+    Test(TestArgs),
     /// Replace the secret of a webhook and print the new one
     Rotate {
         /// URL or ID of the webhook
@@ -94,11 +95,7 @@ pub async fn run(command: WebhooksCommand, context: &mut Context<'_, '_>) -> any
             let answer = api.send(UPDATE_WEBHOOK.call([&id]), &body).await?;
             context.out.result(&format!("Updated webhook {id}"), &answer)
         }
-        WebhooksCommand::Test { webhook } => {
-            let id = find_id(api, &webhook).await?;
-            let answer = api.call(TEST_WEBHOOK.call([&id])).await?;
-            context.out.result("Test event queued", &answer)
-        }
+        WebhooksCommand::Test(args) => test_event::run(args, context).await,
         WebhooksCommand::Rotate { webhook } => {
             let id = find_id(api, &webhook).await?;
             let answer = api.call(ROTATE_SECRET.call([&id])).await?;
@@ -140,5 +137,6 @@ fn table(webhooks: &[WebhookJson]) -> Table {
             webhook.subscriptions.join(", ").into(),
         ]);
     }
+    table.optional_column("Failure", webhooks, |webhook| or_empty(webhook.failure.as_ref()));
     table
 }

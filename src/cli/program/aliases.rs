@@ -13,6 +13,7 @@ const NOUNS: &[(&str, &[&str])] = &[
     ("federated-identities", &["federated-identity", "federated"]),
     ("generate", &["gen"]),
     ("groups", &["group"]),
+    ("keys", &["key"]),
     ("machines", &["machine"]),
     ("namespaces", &["namespace", "ns"]),
     ("nodes", &["node", "devices", "device"]),

@@ -16,6 +16,7 @@ use crate::commands::debug::DebugCommand;
 use crate::commands::dns::DnsCommand;
 use crate::commands::federated_identities::FederatedIdentitiesCommand;
 use crate::commands::groups::GroupsCommand;
+use crate::commands::keys::KeysCommand;
 use crate::commands::login::LoginArgs;
 use crate::commands::nodes::NodesCommand;
 use crate::commands::oauth_clients::OauthClientsCommand;
@@ -26,13 +27,14 @@ use crate::commands::reservations::ReservationsCommand;
 use crate::commands::routes::RoutesCommand;
 use crate::commands::services::ServicesCommand;
 use crate::commands::settings::SettingsCommand;
+use crate::commands::status::StatusArgs;
 use crate::commands::undo::UndoArgs;
 use crate::commands::users::UsersCommand;
 use crate::commands::webhooks::WebhooksCommand;
 use crate::commands::{
     access, api, apikeys, audit, auth, certificate, credentials, debug, dns, federated_identities,
-    groups, health, login, nodes, oauth_clients, oidc, policy, preauthkeys, reservations, routes,
-    services, settings, status, undo, users, webhooks,
+    groups, health, keys, login, nodes, oauth_clients, oidc, policy, preauthkeys, reservations,
+    routes, services, settings, status, undo, users, webhooks,
 };
 use crate::{Context, Spelling};
 
@@ -45,7 +47,7 @@ pub enum CommonCommand {
     /// Check the health of a replica
     Health,
     /// Show an overview of nodes, pending approvals and cluster health
-    Status,
+    Status(StatusArgs),
     /// Log in with single sign-on
     Login(LoginArgs),
     /// Log out, and revoke the key of the login
@@ -96,6 +98,9 @@ pub enum CommonCommand {
     /// Request and approve temporary access, and report who has access
     #[command(subcommand)]
     Access(AccessCommand),
+    /// List the credentials of all kinds, with their owners, rights and last use
+    #[command(subcommand)]
+    Keys(KeysCommand),
     /// Manage keys for the REST API
     #[command(subcommand)]
     Apikeys(ApikeysCommand),
@@ -235,7 +240,8 @@ async fn call(command: CommonCommand, context: &mut Context<'_, '_>) -> anyhow::
         CommonCommand::Logout { login: name } => login::logout(name.as_deref(), context).await,
         CommonCommand::Switch { login: name } => login::switch(name.as_deref(), context),
         CommonCommand::Api(args) => api::run(args, context).await,
-        CommonCommand::Status => Box::pin(status::run(context)).await,
+        CommonCommand::Status(args) => Box::pin(status::run(args, context)).await,
+        CommonCommand::Keys(command) => keys::run(command, context).await,
         CommonCommand::Whoami => login::whoami(context).await,
         CommonCommand::Health => health::run(context).await,
         CommonCommand::Version | CommonCommand::Completion { .. } => {

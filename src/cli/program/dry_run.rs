@@ -81,6 +81,11 @@ fn add_to_writes(command: Command) -> Command {
     command.arg(Arg::new(FLAG).long(FLAG).action(ArgAction::SetTrue).help(help))
 }
 
+/// Returns true if the command has got the flag.
+pub(super) fn has_flag(command: &Command) -> bool {
+    command.get_arguments().any(|arg| arg.get_id() == FLAG)
+}
+
 /// Returns true if the parsed command changes a tailnet.
 pub(super) fn is_change(matches: &ArgMatches) -> bool {
     write_mode(matches, true) != WriteMode::Send

@@ -3,7 +3,7 @@
 
 use clap::{Command, CommandFactory as _, Subcommand};
 
-use super::{Cli, aliases, dry_run, wait};
+use super::{Cli, aliases, dry_run, global_flags, wait};
 
 /// One command line on each line, without the name of the program.
 pub const EXAMPLES: &str = include_str!("examples.txt");
@@ -16,6 +16,7 @@ const TEST_TOOLS: [&str; 2] = ["mockoidc", "debug create-node"];
 
 /// Commands that only `help --all` lists. They keep their help, man pages and completion.
 const LESS_COMMON: &[&str] = &[
+    "api",
     "certificate",
     "completion",
     "config",
@@ -44,13 +45,13 @@ Most resources have the subcommands list, show, create and delete. Other common 
   users     rename, suspend, restore, offboard, role set
   policy    get, edit, set, check, diff, explain, history, rollback
   routes    approve, revoke
-  dns       add, settings, set, profiles, reset
+  dns       add, get, set, profiles, reset
   access    request, approve, deny, grant, revoke
   cluster   status, join-token create, drain, replace, remove, upgrade
 
 Names follow the subcommand, as in `nodes delete laptop phone`. Times look like 30d or 2027-01-31.
 Add --dry-run to preview a change to a tailnet, and --tailnet NAME to select another tailnet.
-Run `hydrascale help --all` for more commands, such as switch, logout and oauth-clients.
+Run `hydrascale help --all` for more commands, such as api, switch, logout and oauth-clients.
 ";
 
 /// Titles of the groups of commands, each with its commands.
@@ -74,6 +75,7 @@ pub const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Logins and keys",
         &[
+            "keys",
             "preauthkeys",
             "auth",
             "oidc",
@@ -112,7 +114,7 @@ pub fn tree<C: Subcommand>(program: &'static str) -> Command {
     if program == "headscale" {
         return root;
     }
-    let root = root.mut_subcommands(|command| with_examples(command, ""));
+    let root = global_flags::arrange(root).mut_subcommands(|command| with_examples(command, ""));
     let template = format!(
         "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{}{CONVENTIONS}\nOptions:\n{{options}}{{after-help}}",
         groups(&root, LESS_COMMON)

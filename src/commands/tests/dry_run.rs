@@ -1,6 +1,6 @@
 //! `--dry-run`, and the questions on a terminal.
 
-mod terminal;
+pub(super) mod terminal;
 
 use axum::extract::Request;
 use axum::http::{Method, StatusCode};
@@ -252,4 +252,24 @@ fn a_terminal_asks_before_keys_expire_after_minutes() {
     terminal.expect_question(&["Set node.expiry to 6 minutes?"]);
     terminal.answer("n");
     terminal.expect_result("Nothing was changed");
+}
+
+#[test]
+fn a_terminal_asks_once_for_each_of_many_deletions_and_not_for_their_number() {
+    let replica = Replica::start(async |socket| serve(super::examples::office().await, socket));
+    let mut terminal = Terminal::run(&replica, "hydrascale nodes delete 1 2 3 4 5 6");
+    for _each_node in 0..6 {
+        terminal.expect_question(&["Delete node"]);
+        terminal.answer("y");
+    }
+    terminal.expect_result("Deleted node");
+}
+
+#[test]
+fn a_terminal_asks_once_for_many_routine_changes() {
+    let replica = Replica::start(async |socket| serve(super::examples::office().await, socket));
+    let mut terminal = Terminal::run(&replica, "hydrascale nodes expire 1 2 3 4 5 6 -e 30d");
+    terminal.expect_question(&["changes 6 objects"]);
+    terminal.answer("y");
+    terminal.expect_result("web-1");
 }

@@ -144,6 +144,15 @@ fn substitute(word: &str, replica: &Replica, dir: &Path) -> Result<String, Strin
     Ok(path.display().to_string())
 }
 
+/// Fails if a command prints a table, and its help lacks the flag for tables.
+fn check_wide(example: &str, out: &str) -> Result<(), String> {
+    let help = || call(&environment(&[]), &format!("hydrascale {example} --help"), "").1;
+    match out.contains(" | ") && !help().contains("--wide") {
+        true => Err(format!("{example}: the help lacks --wide")),
+        false => Ok(()),
+    }
+}
+
 /// Returns the examples that other tests run.
 fn run_elsewhere(script: &str) -> Vec<&str> {
     let calls = script.lines().filter_map(|line| line.split_once(" example "));
@@ -171,7 +180,8 @@ fn every_example_of_the_help_succeeds() {
     for example in EXAMPLES.lines() {
         if example != UNSUPPORTED && !elsewhere.contains(&example) {
             let replica = Replica::start(async |socket| serve(world.fork(), socket));
-            failures.extend(run_example(&replica, example).err());
+            let result = run_example(&replica, example);
+            failures.extend(result.and_then(|out| check_wide(example, &out)).err());
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));

@@ -182,7 +182,9 @@ fn every_argument_reads_its_file_in_every_form() {
     for (path, command) in commands() {
         let is_file =
             |arg: &&clap::Arg| arg.get_value_names().is_some_and(|names| names[0] == "FILE");
-        for arg in command.get_arguments().filter(is_file) {
+        // Every command has a copy of the global flags, also those that start a server.
+        let own = command.get_arguments().filter(|arg| path.is_empty() || !arg.is_global_set());
+        for arg in own.filter(is_file) {
             // The flags of the program need a command.
             let path = if path.is_empty() { "configtest" } else { &path };
             lines.push(

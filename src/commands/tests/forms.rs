@@ -19,7 +19,8 @@ use tokio::runtime::Runtime;
 use super::{call, environment, mask, serve, start_replica};
 
 /// Groups of commands that have one form.
-const ONE_FORM: [&str; 24] = [
+const ONE_FORM: [&str; 25] = [
+    "keys",
     "tailnets",
     "access",
     "credentials",

@@ -75,3 +75,35 @@ fn a_shell_completes_the_names_of_nodes_and_users() {
         assert_eq!(call(&environment(&variables), &line, "").1, expected, "{line}");
     }
 }
+
+#[test]
+fn the_help_has_the_own_flags_first_and_only_the_global_flags_that_matter() {
+    for (command, expected) in [
+        ("audit list", "--config --output --wide"),
+        ("audit export", "--config"),
+        ("nodes delete", "--config --output --yes"),
+        ("cluster remove", "--config --output --yes --force"),
+        ("users", "--config --output"),
+        ("serve", "--config"),
+        ("completion", ""),
+    ] {
+        let help = call(&environment(&[]), &format!("hydrascale {command} --help"), "").1;
+        let (own, global) = help.split_once("Global options:").unwrap_or((&help, ""));
+        let flags = |text: &str| {
+            let lines = text.lines().map(str::trim).filter(|line| line.starts_with('-'));
+            let names =
+                lines.filter_map(|line| line.split(' ').find(|word| word.starts_with("--")));
+            Vec::from_iter(names).join(" ")
+        };
+        assert_eq!(flags(global), expected, "{help}");
+        assert!(!flags(own).contains("--config") && !flags(own).contains("--force"), "{help}");
+    }
+}
+
+#[test]
+fn a_global_flag_that_the_help_omits_is_still_accepted() {
+    let replica = Replica::start(start_replica);
+    let line = "hydrascale --force users --wide list --yes -o json-line";
+    let (code, out, err) = call(&replica.environment, line, "");
+    assert!(code == 0 && out.starts_with("[{"), "{out}{err}");
+}

@@ -1,10 +1,11 @@
 //! The `status` command.
 
 use hydrascale_api::testing::TestTailnet;
+use serde_json::{Value, json};
 
 use super::examples::{office, run};
 use super::forms::Replica;
-use super::{call, serve, start_replica};
+use super::{call, serve, serve_edited, start_replica};
 
 #[test]
 fn the_status_counts_nodes_replicas_and_pending_logins() {
@@ -35,4 +36,40 @@ fn the_status_is_shown_without_a_quorum() {
     });
     let (code, out, err) = call(&replica.environment, "hydrascale status", "");
     assert!(code == 1 && out.contains("Nodes:") && out.contains("NO QUORUM"), "{out}{err}");
+}
+
+/// Starts a replica with a quorum, whose report is changed by `edit`.
+fn with_report(edit: fn(&mut Value)) -> Replica {
+    Replica::start(async |socket| {
+        serve_edited(TestTailnet::new().await, socket, "/api/v1/cluster/status", edit);
+    })
+}
+
+fn findings(severity: &str) -> Value {
+    json!([{
+        "code": "tls_certificate_expired", "severity": severity, "subject": "", "replicas": [],
+        "problem": "the certificate has expired", "remedy": "renew it now",
+    }])
+}
+
+#[test]
+fn with_check_a_printed_error_fails_the_command_and_a_warning_does_not() {
+    let failing = with_report(|report| report["findings"] = findings("error"));
+    let warning = with_report(|report| report["findings"] = findings("warning"));
+    for command in ["status", "cluster status"] {
+        for (replica, flag, expected) in
+            [(&failing, "--check", 1), (&failing, "", 0), (&warning, "--check", 0)]
+        {
+            let line = format!("hydrascale {command} {flag}");
+            let (code, out, err) = call(&replica.environment, &line, "");
+            assert!(code == expected && out.contains("has expired"), "{line}: {out}{err}");
+        }
+    }
+}
+
+#[test]
+fn a_long_silence_of_a_replica_is_shown_in_minutes() {
+    let replica = with_report(|report| report["members"][0]["lastContactMs"] = json!(1_224_321));
+    let text = run(&replica, "cluster status --wide").unwrap();
+    assert!(text.contains("20m24s ago"), "{text}");
 }

@@ -1,19 +1,22 @@
 //! Width of tables.
 
 use super::forms::Replica;
-use super::{call, start_replica};
+use super::{call, call_on, start_replica};
 
 #[test]
-fn tables_fit_120_columns_unless_wide_is_given() {
+fn tables_fit_120_columns_on_a_terminal_unless_wide_is_given() {
     let replica = Replica::start(start_replica);
     let print = |line: &str| {
-        let (code, out, err) = call(&replica.environment, line, "{}");
+        let (code, out, err) = call_on(&replica.environment, line, "{}", true);
         assert_eq!(code, 0, "{line}: {err}");
-        out
+        // Colours take no space.
+        let mut parts = out.split('\x1b');
+        let start = parts.next().unwrap().to_owned();
+        start + &String::from_iter(parts.map(|part| part.split_once('m').unwrap().1))
     };
     let width = |line: String| {
         let text = print(&line);
-        text.lines().filter(|row| row.contains(" | ")).map(str::len).max().unwrap()
+        text.lines().filter(|row| row.contains(" | ")).map(|row| row.trim_end().len()).max().unwrap()
     };
     let long = ["word"; 10].join("␣");
     print(&format!("hydrascale users create ann --email ann@example.com -d {long}␣{long}"));
@@ -36,4 +39,15 @@ fn tables_fit_120_columns_unless_wide_is_given() {
         assert!(width(format!("hydrascale {command} --wide")) > 120, "{command}");
     }
     assert!(width("headscale users list".to_owned()) > 120);
+}
+
+#[test]
+fn a_piped_table_has_one_line_for_each_row() {
+    let replica = Replica::start(start_replica);
+    let print = |line: &str| call(&replica.environment, &format!("hydrascale {line}"), "").1;
+    let name = "x".repeat(63);
+    print(&format!("users create {name} --email {name}@example.com"));
+    let table = print("users list");
+    assert_eq!(table.lines().count(), 3, "{table}");
+    assert!(table.contains(&format!("{name} | {name}@example.com")), "{table}");
 }

@@ -4,13 +4,16 @@ use anyhow::ensure;
 use hydrascale_api_types::cluster::{
     ClusterReport, LayoutStatus, MemberReport, TailnetUsage, UpgradePhase,
 };
+use hydrascale_api_types::readable::format_size;
 use hydrascale_types::ReplicaId;
 
 use super::{follow, keys, members, upgrade};
+use crate::commands::status::StatusArgs;
 use crate::context::Context;
 use crate::table::{Cell, Table, or_empty};
+use crate::time;
 
-pub(super) async fn status(context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+pub(super) async fn status(args: StatusArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let report = follow::status(context).await?;
     let table = member_table(&report).render(context.out.table_style());
     let mut text = format!("{}\n{table}", headline(&report));
@@ -46,7 +49,7 @@ pub(super) async fn status(context: &mut Context<'_, '_>) -> anyhow::Result<()> 
         "replica {} has no quorum: start the replicas that are not reachable, and see the warnings",
         name_of(&report, report.status.replica_id)
     );
-    Ok(())
+    args.check(&report.findings)
 }
 
 /// Returns the name of a replica; its id if it is not a member.
@@ -142,7 +145,7 @@ fn member_table(report: &ClusterReport) -> Table {
     for member in &report.status.members {
         let status = &member.status;
         let announced = member.announced.as_ref();
-        let contact = status.last_contact_ms.map(|ms| format!("{ms} ms ago"));
+        let contact = status.last_contact_ms.map(|ms| format!("{} ago", time::age(ms)));
         let version = announced.map(|announced| announced.version.clone());
         let drained = if member.is_drained() { "yes" } else { "" };
         table.row([
@@ -155,7 +158,7 @@ fn member_table(report: &ClusterReport) -> Table {
             contact.unwrap_or_default().into(),
             or_empty(status.round_trip_ms.map(|ms| format!("{ms} ms"))).into(),
             or_empty(status.clock_offset_ms.map(seconds)).into(),
-            or_empty(status.disk_free_bytes.map(gibibytes)).into(),
+            or_empty(status.disk_free_bytes.map(format_size)).into(),
             or_empty(announced.map(|announced| announced.streams)).into(),
             drained.into(),
             version.unwrap_or_default().into(),
@@ -201,8 +204,4 @@ fn role(report: &ClusterReport, member: &MemberReport) -> String {
 /// Formats an offset with its sign, rounded towards zero to a tenth of a second.
 fn seconds(offset_ms: i64) -> String {
     format!("{:+.1} s", (offset_ms / 100) as f64 / 10.0)
-}
-
-fn gibibytes(bytes: u64) -> String {
-    format!("{:.1} GiB", bytes as f64 / f64::from(1 << 30))
 }

@@ -96,7 +96,8 @@ impl TakeOverArgs {
                 false
             };
             if is_wanted {
-                let key = context.api()?.call(TAKE_OVER.call([id])).await?.key;
+                // A review would repeat the question of the command.
+                let key = context.api()?.without_review().call(TAKE_OVER.call([id])).await?.key;
                 taken_over.push(NewSecret { id: id.clone(), key });
             }
         }

@@ -11,6 +11,7 @@ use crate::client::ApiClient;
 use crate::commands::credentials::{TakeOverArgs, section, table};
 use crate::commands::nodes;
 use crate::context::Context;
+use crate::lockout::caller_last;
 use crate::table::TableStyle;
 use crate::targets::for_each;
 
@@ -36,30 +37,48 @@ pub struct OffboardArgs {
 }
 
 pub(super) async fn run(args: OffboardArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let users = args.users.find(context.api()?).await?;
-    for_each(users, context, async |user, context| offboard(&user, &args, context).await).await
+    let mut users = args.users.find(context.api()?).await?;
+    let body = request(context.api()?, &args).await?;
+    if !only_lists(&body) {
+        users = caller_last(users, context, async |api, user| {
+            Ok(api.dry_run(&OFFBOARD_USER.call([&user.id]), &body).await?)
+        })
+        .await?;
+    }
+    for_each(users, context, async |user, context| {
+        offboard(&user, &body, args.secrets, context).await
+    })
+    .await
+}
+
+async fn request(api: &ApiClient, args: &OffboardArgs) -> anyhow::Result<OffboardRequest> {
+    let successor = match &args.to {
+        Some(to) => Some(find_id(api, to).await?.into()),
+        None => None,
+    };
+    Ok(OffboardRequest {
+        revoke: with_node_ids(api, &args.revoke).await?,
+        hand_over: with_node_ids(api, &args.hand_over).await?,
+        successor,
+    })
+}
+
+const fn only_lists(request: &OffboardRequest) -> bool {
+    request.revoke.is_empty() && request.hand_over.is_empty()
 }
 
 async fn offboard(
     user: &UserJson,
-    args: &OffboardArgs,
+    body: &OffboardRequest,
+    secrets: TakeOverArgs,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     let name = label(user);
     let style = context.out.table_style();
-    let successor = match &args.to {
-        Some(to) => Some(find_id(context.api()?, to).await?.into()),
-        None => None,
-    };
-    let body = OffboardRequest {
-        revoke: with_node_ids(context.api()?, &args.revoke).await?,
-        hand_over: with_node_ids(context.api()?, &args.hand_over).await?,
-        successor,
-    };
-    let only_lists = body.revoke.is_empty() && body.hand_over.is_empty();
+    let only_lists = only_lists(body);
     if only_lists || !context.skips_prompts() {
         let left = context.api()?.call(LIST_LEFTOVERS.call([&user.id])).await?;
-        let preview = preview(&left, &body, style);
+        let preview = preview(&left, body, style);
         if only_lists {
             context.out.result(&preview, &left)?;
             context.out.hint(
@@ -76,11 +95,11 @@ async fn offboard(
         }
     }
     let call = OFFBOARD_USER.call([&user.id]);
-    let answer = context.api()?.send(call, &body).await?;
+    let answer = context.api()?.send(call, body).await?;
     let revoked = section("Revoked", &answer.ended, style);
     let kept = section("Kept", &answer.kept, style);
     let text = format!("Off-boarded user {name}\n{revoked}\n{kept}");
-    args.secrets.finish((&text, &answer), (&answer.stopped, &answer.warnings), context).await
+    secrets.finish((&text, &answer), (&answer.stopped, &answer.warnings), context).await
 }
 
 async fn with_node_ids(api: &ApiClient, entries: &[String]) -> anyhow::Result<Vec<String>> {

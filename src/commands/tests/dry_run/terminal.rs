@@ -13,7 +13,7 @@ use crate::tests::{environment, hooks};
 
 const LINE: &str = "TERMINAL_COMMAND";
 const SOCKET: &str = "HEADSCALE_UNIX_SOCKET";
-const PROMPTS: [&str; 2] = ["[y/n] ", "to delete it: "];
+const PROMPTS: [&str; 3] = ["[y/n] ", "to delete it: ", "to continue: "];
 
 /// Entry point of the process on the terminal.
 #[test]
@@ -29,10 +29,10 @@ fn child() {
     );
 }
 
-pub(super) struct Terminal(Child);
+pub(in crate::tests) struct Terminal(Child);
 
 impl Terminal {
-    pub(super) fn run(replica: &Replica, line: &str) -> Self {
+    pub(in crate::tests) fn run(replica: &Replica, line: &str) -> Self {
         let child = r#"exec "$PROGRAM" dry_run::terminal::child"#;
         let spawned = Command::new("script")
             .args(["--quiet", "--return", "--command", child, "/dev/null"])
@@ -46,7 +46,7 @@ impl Terminal {
         Self(spawned.expect("`script` of util-linux is installed"))
     }
 
-    pub(super) fn expect_question(&mut self, texts: &[&str]) {
+    pub(in crate::tests) fn expect_question(&mut self, texts: &[&str]) {
         let screen = self.read();
         assert!(
             is_asking(screen.as_bytes()) && texts.iter().all(|text| screen.contains(text)),
@@ -54,12 +54,12 @@ impl Terminal {
         );
     }
 
-    pub(super) fn answer(&mut self, answer: &str) {
+    pub(in crate::tests) fn answer(&mut self, answer: &str) {
         writeln!(self.0.stdin.as_mut().unwrap(), "{answer}").unwrap();
     }
 
     /// Checks that the command succeeds without another question.
-    pub(super) fn expect_result(mut self, text: &str) {
+    pub(in crate::tests) fn expect_result(mut self, text: &str) {
         let screen = self.read();
         assert!(!is_asking(screen.as_bytes()) && screen.contains(text), "{screen}");
         assert!(self.0.wait().unwrap().success(), "{screen}");
