@@ -4,7 +4,7 @@ import { Check, Clock, type LucideIcon, Network, Pencil, Route, Tag, Trash2, Use
 import { ApiError, call, path } from '../api';
 import { withEdit } from '../edits';
 import { DialogButton, type DialogProps, type Values, dialogItem } from '../form';
-import { can, change, isLimited } from '../live';
+import { can, change, isLimited, live } from '../live';
 import type { GetNodeResponse } from '../openapi';
 import { words } from '../text';
 import type { Machine } from '../types';
@@ -33,7 +33,10 @@ function actionsFor(machines: Machine[]): Action[] {
   return [
     isUnlimited && waiting.length > 0 && action('Approve', Check, () => approve(waiting)),
     canWrite && only && action('Rename', Pencil, () => rename(only)),
-    canWrite && canTag() && action('Edit tags', Tag, () => editTags(machines)),
+    canWrite &&
+      canTag() &&
+      live.session?.assignableTags?.length !== 0 &&
+      action('Edit tags', Tag, () => editTags(machines)),
     can('devices:routes') && hasRoutes && only && action('Edit routes', Route, () => editRoutes(only)),
     can('devices:routes') && hasRoutes && !only && action('Approve routes', Route, () => approveRoutes(machines)),
     isUnlimited && action('Key expiry', Clock, () => editExpiry(machines)),
@@ -115,7 +118,7 @@ const move = ({ id, givenName, user }: Machine) => ({
   isEdit: true,
   submit: 'Save',
   readFields() {
-    const { data: options, error } = readUserOptions();
+    const { data: options, error } = readUserOptions(user?.id);
     const hint = 'The node gets the same access as this user.';
     return { error, data: options && [{ name: 'user', label: 'Owner', options, value: user?.id, hint }] };
   },

@@ -6,7 +6,7 @@ import type { ComponentChildren } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { ApiError } from '../api';
 import { type Field, Form, type Values, openDialog } from '../form';
-import { type Resource, can, change, hurry } from '../live';
+import { type Resource, can, change, hurry, live } from '../live';
 import { MissingScope } from '../missing_scope';
 import type { CreatePreAuthKeyResponse, CreateUserResponse, PreAuthKey as Key } from '../openapi';
 import { waitingCount } from '../pages/logins';
@@ -16,6 +16,7 @@ import type { Machine } from '../types';
 import { Button, Code, CopyButton, Icon, Loaded, Notice } from '../ui';
 import { ownUsers, readTags } from '../users/list';
 import { readUserOptions } from './choices';
+import { canGiveTag } from './owners';
 import { isConnected } from './filter';
 import { type Guide, guidesFor } from './guides';
 import { Labels, MachineLink } from './labels';
@@ -148,7 +149,10 @@ function readOwnerField(): Resource<Field> | undefined {
   const tags = readTags();
   if (!users.data || !tags.data) return { error: users.error ?? tags.error };
   if (users.data.length === 0 && can('users')) return { data: { name: 'name', label: 'Name of the first user' } };
-  const options = [...users.data, ...tags.data.map((tag): [string, string] => [tag, tag])];
+  const options = [
+    ...users.data,
+    ...tags.data.filter((tag) => canGiveTag(live.session!, tag)).map((tag): [string, string] => [tag, tag]),
+  ];
   if (options.length === 0) return undefined;
   if (options.length > OPTIONS_MAX)
     return {

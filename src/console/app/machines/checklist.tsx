@@ -11,8 +11,10 @@ import { some } from '../text';
 import type { AuditPage, Machine } from '../types';
 import { Button, Icon } from '../ui';
 import { createUser } from '../users/create';
+import { readUsers } from '../users/list';
+import { userName } from '../users/name';
 import { openAddDevice } from './add';
-import { readHasPolicy, readUserOptions } from './choices';
+import { readHasPolicy } from './choices';
 
 /** Number of machines up to which a tailnet is young. */
 const MACHINES_MAX = 5;
@@ -77,7 +79,7 @@ function ssoStep(): Step {
 }
 
 function userStep(): Step {
-  const names = readUserOptions().data?.map(([, name]) => name);
+  const names = readUsers().data?.users.map(userName);
   return {
     title: 'Create a user',
     text: names?.length ? some(names, 3) : 'Each node belongs to a user or has tags.',

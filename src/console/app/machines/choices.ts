@@ -2,15 +2,18 @@
 
 import { ApiError } from '../api';
 import type { Field } from '../form';
-import { type Resource, can, read } from '../live';
+import { type Resource, can, live, read } from '../live';
 import type { ListPolicyVersionsResponse, ListUsersResponse } from '../openapi';
 import { hasYamlPolicy, readTags } from '../users/list';
 import { userName } from '../users/name';
+import { canGiveTag, canGiveTo } from './owners';
 
-/** Returns the names of the users by their ids, in the order of the names. */
-export function readUserOptions(): Resource<[string, string][]> {
+/** Returns the names of the `current` owner and of the users who can get a node, by their ids and in order. */
+export function readUserOptions(current?: string): Resource<[string, string][]> {
   const { data, error } = read<ListUsersResponse>('/v1/user');
-  const options = data?.users.map((user): [string, string] => [user.id, userName(user)]);
+  const options = data?.users
+    .filter((user) => user.id === current || canGiveTo(live.session!, user))
+    .map((user): [string, string] => [user.id, userName(user)]);
   return { error, data: options?.sort((a, b) => (a[1] < b[1] ? -1 : 1)) };
 }
 
@@ -28,7 +31,7 @@ export function readTagFields(current: string[]): Resource<Field[]> {
     };
   const { data, error } = readTags();
   if (!data) return { error };
-  const tags = [...new Set([...data, ...current])];
+  const tags = [...new Set([...data.filter((tag) => canGiveTag(live.session!, tag)), ...current])];
   if (tags.length === 0) return { error: new ApiError('The policy defines no tags. Add them to `tagOwners` first.') };
   return { data: tags.map((tag) => ({ name: tag, label: tag, type: 'checkbox', value: current.includes(tag) })) };
 }

@@ -2,11 +2,13 @@
 
 import { path } from '../api';
 import { DialogButton, showWarnings } from '../form';
-import { can, change, read } from '../live';
+import { can, change, live, read } from '../live';
+import { canRestore } from '../machines/owners';
 import { parameter, setParameters } from '../route';
 import { type Column, Table } from '../table';
 import { count, words } from '../text';
 import { Button, Loaded, Page, Search, Time } from '../ui';
+import { readUsers } from '../users/list';
 import { NODE_COLUMNS, type RestoredNode, review } from './review';
 
 type Deleted = { id: string; name: string; deletedAt: string };
@@ -36,16 +38,22 @@ function matches(row: Deleted & Partial<RestoredNode & { email: string }>, query
   return words(query.toLowerCase()).every((word) => text.includes(word));
 }
 
+const isRestorable = (row: Deleted | (Deleted & RestoredNode)) =>
+  !('tags' in row) || canRestore(live.session!, row, readUsers().data?.users ?? []);
+
 function DeletedPage<T extends Deleted>({ kind, columns }: { kind: Kind; columns: Record<string, Column<T>> }) {
   const list = read<Record<string, T[]>>(`/v1/deleted/${kind}`);
   const query = parameter('q');
   const rows = list.data?.[`${kind}s`].filter((row) => matches(row, query)) ?? [];
-  const canRestore = can(kind === 'node' ? 'devices:core' : 'users');
+  const canChange = can(kind === 'node' ? 'devices:core' : 'users');
+  const restorable = canChange ? rows.filter(isRestorable) : [];
   const actions = (row: T) => (
     <div class="buttons">
-      <Button label={`Restore ${row.name}`} onClick={() => restore(kind, [row])}>
-        Restore
-      </Button>
+      {isRestorable(row) && (
+        <Button label={`Restore ${row.name}`} onClick={() => restore(kind, [row])}>
+          Restore
+        </Button>
+      )}
       {kind === 'node' && (
         <DialogButton kind="destructive" about={row.name} dialog={() => markAsStolen(row)}>
           Mark as stolen
@@ -62,7 +70,7 @@ function DeletedPage<T extends Deleted>({ kind, columns }: { kind: Kind; columns
         Deleted: { cell: (row) => <Time at={row.deletedAt} />, key: (row) => Date.parse(row.deletedAt) },
       }}
       order={{ column: 'Deleted', isDescending: true }}
-      actions={canRestore ? actions : undefined}
+      actions={canChange ? actions : undefined}
       empty={`No deleted ${kind}s found.`}
     />
   );
@@ -72,8 +80,9 @@ function DeletedPage<T extends Deleted>({ kind, columns }: { kind: Kind; columns
       summary={`A deleted ${kind} can be restored for seven days.`}
       back={[kind === 'node' ? 'Nodes' : 'Users', `#/${kind}s`]}
       actions={
-        canRestore &&
-        rows.length > 1 && <Button onClick={() => restore(kind, rows)}>Restore {count(rows.length, kind)}</Button>
+        restorable.length > 1 && (
+          <Button onClick={() => restore(kind, restorable)}>Restore {count(restorable.length, kind)}</Button>
+        )
       }
     >
       <div class="toolbar">
