@@ -45,7 +45,7 @@ async fn dry_run_as(tailnet: &TestTailnet, key: &str, request: &str, body: Value
 
 /// Returns the text of the risk with this code.
 fn risk<'a>(preview: &'a Value, code: &str) -> Option<&'a str> {
-    let mut risks = preview["effects"]["risks"].as_array().unwrap().iter();
+    let mut risks = preview["effects"]["risks"].as_array()?.iter();
     risks.find(|risk| risk["code"] == code)?["text"].as_str()
 }
 

@@ -115,7 +115,7 @@ impl Actor {
                 }),
             Self::Person { id, accounts, .. } => match user_of(recorded) {
                 Some(user) => user == *id,
-                None => accounts.iter().any(|account| account == account_in(recorded)),
+                None => accounts.iter().any(|account| Some(&**account) == account_in(recorded)),
             },
         }
     }
@@ -184,9 +184,11 @@ pub(super) fn accounts_of(user: &User) -> impl Iterator<Item = &str> {
     names.into_iter().flatten().filter(|name| !name.is_empty())
 }
 
-/// Returns the address or the subject in the actor of a sign-in, such as `SUBJECT (ann)`.
-pub(super) fn account_in(actor: &str) -> &str {
-    actor.split_once(" (").map_or(actor, |(subject, _)| subject)
+/// Returns the address or the subject in the actor of a sign-in, such as `SUBJECT (ann)`. A plain
+/// word is a part of the server, such as `policy`, even if a provider has it as a subject.
+pub(super) fn account_in(actor: &str) -> Option<&str> {
+    let bare = || actor.contains(|c: char| c == '@' || c.is_ascii_digit()).then_some(actor);
+    actor.split_once(" (").map(|(subject, _)| subject).or_else(bare)
 }
 
 /// Returns true if an actor is an API key that was created as such, and not by a sign-in.
@@ -215,7 +217,8 @@ mod tests {
 
     #[test]
     fn a_person_is_not_confused_with_an_operator_or_with_a_chosen_name() {
-        let ann = Actor::Person { id: 1, name: String::new(), accounts: Vec::new() };
+        let ann = Actor::Person { id: 1, name: String::new(), accounts: vec!["policy".to_owned()] };
+        assert!(ann.matches("policy (ann)") && !ann.matches("policy"));
         assert!(ann.matches("API key abc of user 1 (ann)") && ann.matches("user 1 (ann)"));
         for other in [
             "API key abc of user 12 (bob)",

@@ -38,20 +38,21 @@ fn all(state: &State) -> impl Iterator<Item = AuditActor> {
     let mut others = BTreeSet::new();
     for entry in state.audit_log().after(0).filter_map(|row| row.entry.as_ref()) {
         let actor = entry.actor.as_str();
-        if let Some(id) = user_of(actor).or_else(|| by_account.get(account_in(actor)).copied()) {
+        if let Some(id) = user_of(actor).or_else(|| by_account.get(account_in(actor)?).copied()) {
             people.insert(id, actor);
         } else if !actor.is_empty() {
             others.insert(actor);
         }
     }
-    let mut named = Vec::from_iter(people.into_iter().map(|(id, actor)| person(state, id, actor)));
+    let mut named =
+        Vec::from_iter(people.into_iter().map(|(id, actor)| person(state, id, actor, &others)));
     named.sort_by(|one, other| one.actor.cmp(&other.actor));
     let plain = |actor: &str| AuditActor { actor: actor.to_owned(), description: String::new() };
     named.into_iter().chain(others.into_iter().map(plain))
 }
 
 /// Describes a user. `recorded` is their last name in the log, which outlasts the user.
-fn person(state: &State, id: u64, recorded: &str) -> AuditActor {
+fn person(state: &State, id: u64, recorded: &str, others: &BTreeSet<&str>) -> AuditActor {
     let Some(user) = state.user(UserId(id)) else {
         let name = recorded.split_once(" (").map_or("", |(_, name)| name.trim_end_matches(')'));
         return AuditActor {
@@ -59,8 +60,9 @@ fn person(state: &State, id: u64, recorded: &str) -> AuditActor {
             description: format!("{name} (deleted)"),
         };
     };
-    let is_unique =
-        state.users_by_name(&user.name).count() == 1 && user.name.starts_with(char::is_alphabetic);
+    let is_unique = state.users_by_name(&user.name).count() == 1
+        && user.name.starts_with(char::is_alphabetic)
+        && !others.contains(user.name.as_str());
     AuditActor {
         actor: if is_unique { user.name.clone() } else { format!("user:{id}") },
         description: format!("{} {}", user.name, user.email).trim().to_owned(),

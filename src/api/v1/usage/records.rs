@@ -45,7 +45,7 @@ impl<'a> Records<'a> {
             if entry.action.contains("import") {
                 records.imported_until = Some(at);
             }
-            records.actors.insert(account_in(&entry.actor), at);
+            records.actors.insert(account_in(&entry.actor).unwrap_or(&entry.actor), at);
             records.add_use(user_of(&entry.actor), Some(at));
             records.add_lost_nodes(row, at);
         }
