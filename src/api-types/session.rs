@@ -58,6 +58,9 @@ pub struct SessionResponse {
     pub limited_to: Vec<String>,
     /// Roles that the caller can give, and whose users it can change.
     pub grantable_roles: Vec<String>,
+    /// Tags that the caller can give; absent if it can give all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub assignable_tags: Option<Vec<String>>,
     /// True if the policy comes from a file, so that no caller can change it.
     pub policy_is_file: bool,
     /// Name of the tailnet, unless it is the first.

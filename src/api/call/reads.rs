@@ -117,6 +117,11 @@ impl Call {
         caller
     }
 
+    /// Returns the tags that the caller can give, or `None` for all tags.
+    pub(crate) async fn assignable_tags(&self, state: &State) -> Option<pb::TagGrant> {
+        self.whole_cluster().tags_of(state, &self.caller.authority).await
+    }
+
     pub(crate) async fn address_pools(
         &self,
         state: &State,

@@ -166,13 +166,6 @@ async fn only_a_reader_of_the_audit_log_sees_what_an_offboarding_would_revoke() 
 }
 
 #[tokio::test]
-async fn other_nameservers_for_all_nodes_are_risky() {
-    let path = "/api/v2/dry-run/tailnet/-/dns/nameservers";
-    let preview = office().await.ok("POST", path, json!({"dns": ["192.0.2.53"]})).await;
-    assert_eq!(preview["effects"]["risks"][0]["code"], "dns", "{preview}");
-}
-
-#[tokio::test]
 async fn the_fingerprint_covers_the_setting_that_would_be_overwritten() {
     let tailnet = office().await;
     let mut fingerprints = Vec::new();
@@ -218,6 +211,10 @@ async fn only_the_weakening_of_a_setting_is_risky() {
 #[tokio::test]
 async fn a_narrow_key_is_warned_about_its_own_change() {
     let tailnet = office().await;
+    let configuration = json!({
+        "nameservers": [{"address": "192.0.2.1"}], "preferences": {"overrideLocalDNS": true},
+    });
+    tailnet.ok("POST", "/api/v2/tailnet/-/dns/configuration", configuration).await;
     let servers = json!({"dns": ["192.0.2.53"]});
     for (scopes, request, body, code) in [
         (json!(["dns"]), "POST /api/v2/dry-run/tailnet/-/dns/nameservers", servers, "dns"),

@@ -5,6 +5,7 @@ use hydrascale_state::testing::{login, op};
 use serde_json::json;
 
 use super::super::testing::TestTailnet;
+use super::permissions::{call, person};
 
 const POLICY: &str = r#"{"tagOwners": {
     "tag:web": ["alice@"], "tag:db": ["bob@"], "tag:none": [],
@@ -74,4 +75,16 @@ async fn a_login_gives_the_tags_that_its_user_owns() {
     let answer = tailnet.ok("POST", "/auth/register", as_user("alice")).await;
     assert_eq!(answer["node"]["tags"], json!(["tag:web"]));
     assert_eq!(answer["node"]["user"], json!(null));
+}
+
+#[tokio::test]
+async fn a_session_lists_the_tags_that_it_can_give() {
+    let tailnet = TestTailnet::new().await;
+    let keys = [person(&tailnet, "it-admin").await, person(&tailnet, "admin").await];
+    let policy = json!({"tagOwners": {"tag:db": [], "tag:desk": ["it-admin@"]}});
+    tailnet.ok("PUT", "/policy", json!({"policy": policy.to_string()})).await;
+    for (key, expected) in keys.iter().zip([json!(["tag:desk"]), json!(null)]) {
+        let (_, session) = call(&tailnet, key, "GET /session", json!({})).await;
+        assert_eq!(session["assignableTags"], expected);
+    }
 }

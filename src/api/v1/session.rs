@@ -48,7 +48,9 @@ async fn get(call: Call, _: Path<0>, _: NoBody) -> ApiResult<SessionResponse> {
     let grantable = ROLES.iter().filter(|(_, role)| {
         caller.rights().covers(Rights::write(Area::Users)) && caller.authority.covers_role(*role)
     });
+    let grant = call.assignable_tags(&state).await;
     Ok(SessionResponse {
+        assignable_tags: grant.map(|grant| grant.tags),
         grantable_roles: grantable.map(|(name, _)| (*name).to_owned()).collect(),
         limited_to: caller.authority.limit(),
         is_person: caller.person().is_ok(),

@@ -3,6 +3,7 @@
 import { ApiError, asError } from './api';
 import type { Field, Picker, Values } from './form';
 import { can, isLimited, live } from './live';
+import { canGiveTag } from './machines/owners';
 import './pickers.css';
 import { parseDuration, words } from './text';
 import type { User } from './types';
@@ -78,8 +79,6 @@ export const scopesField = (scopes: string[]): Field => ({
   picker: pickScopes,
 });
 
-const isAssignable = (tag: string) => live.session?.assignableTags?.includes(tag) ?? true;
-
 /** The server accepts a tag that the policy does not define, but no rule can then give its nodes access. */
 function checkTags(chosen: string[]) {
   const defined = can('policy_file:read') && !isLimited() && !hasYamlPolicy() && readTags().data;
@@ -96,7 +95,7 @@ export const tagsField = (known: string[], hint: string, tags: string[] = []): F
   value: tags.join(', '),
   hint,
   isOptional: true,
-  picker: pickFrom(known.filter((tag) => isAssignable(tag) || tags.includes(tag))),
+  picker: pickFrom(known.filter((tag) => canGiveTag(live.session!, tag) || tags.includes(tag))),
   check: (text) => checkTags(words(text).filter((tag) => !tags.includes(tag))),
 });
 

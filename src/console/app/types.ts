@@ -2,7 +2,7 @@
 
 import type * as Api from './openapi';
 
-export type Session = Api.GetSessionResponse & { assignableTags?: string[] | null };
+export type Session = Api.GetSessionResponse;
 
 export type User = Api.User;
 
