@@ -16,7 +16,8 @@ import { UserTable } from '../users/table';
 
 const seesPolicy = () => can('policy_file:read');
 const lineLink = (line: number) => link('policy', { line: `${line}` });
-const sourceOf = ({ name, line }: Group) => (line ? 'Policy' : `Identity provider ${name.split('@').pop()}`);
+const sourceOf = ({ name, line }: Group) =>
+  line ? 'Policy' : name.endsWith('@default') ? 'Identity provider' : `Identity provider ${name.split('@').pop()}`;
 const unknownNames = ({ members }: Group) => members.filter(({ id }) => !id).map(({ user }) => user);
 
 export function Groups() {

@@ -95,7 +95,6 @@ function Machines({ user }: { user: Person }) {
   return (
     <Section
       title="Nodes"
-      summary={hasSome && can('users') && 'To delete this user, remove these nodes first.'}
       actions={hasSome && <a href={link('nodes', { q: `user:${user.name}` })}>Manage these nodes</a>}
     >
       <Loaded from={readMachines()} show={show} />
