@@ -47,10 +47,24 @@ pub(crate) fn group() -> Group {
     let test = [scenario("the first run works, also after a kill", |context| {
         Box::pin(run(context, "first-run", Tls::Off))
     })];
-    let ci = [scenario("every page shows its content and passes axe", |context| {
-        Box::pin(run(context, "pages", Tls::Off))
-    })];
+    let ci = [
+        scenario("every page shows its content and passes axe", |context| {
+            Box::pin(run(context, "pages", Tls::Off))
+        }),
+        scenario("every form works with its defaults, for every role", |context| {
+            Box::pin(run(context, "forms", Tls::Off))
+        }),
+    ];
     let release = [
+        scenario("forms change only what was edited, and keep what was typed", |context| {
+            Box::pin(run(context, "edits", Tls::Off))
+        }),
+        scenario("refusals, suspensions and lockouts look like what they are", |context| {
+            Box::pin(run(context, "sessions", Tls::Off))
+        }),
+        scenario("groups, users and the network agree with the access report", |context| {
+            Box::pin(run(context, "agreement", Tls::Off))
+        }),
         scenario("a member removes a laptop, and gets access for ten seconds", |context| {
             Box::pin(run(context, "member", Tls::Off))
         }),
@@ -134,6 +148,10 @@ async fn run(context: Context, script: &str, tls: Tls) -> Result<()> {
     };
     let oidc = match script {
         "provider" => String::new(),
+        // These scripts assign the roles themselves.
+        "forms" | "edits" | "sessions" => {
+            Provider::config("") + "webhooks: {allowed_networks: [127.0.0.0/8]}\n"
+        }
         _ => Provider::config(&format!("{roles}{refresh}")),
     };
     let options = Options {
@@ -153,7 +171,9 @@ async fn run(context: Context, script: &str, tls: Tls) -> Result<()> {
     let main = Path::new(env!("CARGO_MANIFEST_DIR")).join("node/console/main.js");
     let dir = context.scratch().join("browser");
     let mut command = node_command(&format!("require({main:?});"), &dir)?;
-    command.args([script, &tls.url()]).arg(Program::Chromium.path());
+    command
+        .args([script, &tls.url()])
+        .args([Program::Chromium, Program::Server].map(Program::path));
     let mut process = Process::start(script, command, &dir.with_extension("log"))?;
     let log = process.log().clone();
     // The script waits for a line before each request.
