@@ -16,7 +16,11 @@ fn tables_fit_120_columns_on_a_terminal_unless_wide_is_given() {
     };
     let width = |line: String| {
         let text = print(&line);
-        text.lines().filter(|row| row.contains(" | ")).map(|row| row.trim_end().len()).max().unwrap()
+        text.lines()
+            .filter(|row| row.contains(" | "))
+            .map(|row| row.trim_end().len())
+            .max()
+            .unwrap()
     };
     let long = ["word"; 10].join("␣");
     print(&format!("hydrascale users create ann --email ann@example.com -d {long}␣{long}"));
