@@ -1,7 +1,7 @@
 // Sessions that lack rights, lose them, or could give them up, and what each of them sees.
 const assert = require('node:assert/strict');
 const { send } = require('./company');
-const { administer, createKey } = require('./fixture');
+const { administer, ask, createKey } = require('./fixture');
 const { check } = require('./pages');
 const { preparedUsers } = require('./sessions-users');
 const { nodeRows } = require('./sessions-nodes');
@@ -149,6 +149,20 @@ async function lockouts({ admin, open }) {
   const owner = await signInAs(open, 'olga', 'owner');
   await administer('users create zoe');
   const users = async () => (await send(admin, 'GET /v1/user')).users;
+  const { key } = await administer('preauthkeys create -u olga');
+  await ask({ register: [key, ['olgas-laptop']] });
+  await admin.visit('users');
+  await admin.seeRow('olga', /owner\s*1/);
+  await admin.answerQuestions(async () => {
+    await admin.choose('Actions for olga', 'Delete');
+    await admin.click('Delete');
+    await admin.see('Leave the tailnet without an owner?');
+    await admin.click('Cancel');
+    await admin.see('the change was not applied');
+    await admin.confirm('Cancel');
+  });
+  assert.equal((await send(admin, 'GET /v1/node?user=olga')).nodes.length, 1);
+
   await owner.goTo('Users');
   await owner.answerQuestions(async () => {
     await owner.choose('Actions for olga', 'Set role');

@@ -84,6 +84,12 @@ export async function callReviewed<T>(request: string, options: ChangeOptions<T>
   }
 }
 
+/** Asks about the lockout that a request would cause, without sending it. Throws if the user declines. */
+export async function confirmLockout(request: string) {
+  const preview = await dryRun(request).catch(asError);
+  if (lockoutOf(preview)) await ask('', preview, {});
+}
+
 /** Asks if the change is risky. A preview that fails must not prevent it: it may be an urgent revocation. */
 async function review<T>(request: string, options: ChangeOptions<T>) {
   const { shown, series } = options;
