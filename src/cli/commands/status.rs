@@ -94,11 +94,7 @@ pub async fn run(args: StatusArgs, context: &mut Context<'_, '_>) -> anyhow::Res
         );
     }
     let Some(cluster) = status.cluster else {
-        if args.check {
-            context
-                .out
-                .note("The cluster was not checked: that needs cluster:read in the first tailnet.");
-        }
+        ensure!(!args.check, "--check needs the scope cluster:read in the first tailnet");
         return Ok(());
     };
     ensure!(

@@ -1,11 +1,12 @@
 //! The `status` command.
 
-use hydrascale_api::testing::TestTailnet;
+use hydrascale_api::testing::{TestTailnet, session};
 use serde_json::{Value, json};
+use tokio::runtime::Runtime;
 
 use super::examples::{office, run};
 use super::forms::Replica;
-use super::{call, serve, serve_edited, start_replica};
+use super::{call, environment, serve, serve_edited, serve_with_keys, start_replica};
 
 #[test]
 fn the_status_counts_nodes_replicas_and_pending_logins() {
@@ -65,6 +66,21 @@ fn with_check_a_printed_error_fails_the_command_and_a_warning_does_not() {
             assert!(code == expected && out.contains("has expired"), "{line}: {out}{err}");
         }
     }
+}
+
+#[test]
+fn a_check_fails_if_the_key_cannot_see_the_cluster() {
+    let server = Runtime::new().unwrap();
+    let (key, address) = server.block_on(async {
+        let world = TestTailnet::new().await;
+        world.user("ann").await;
+        (session(&world, 1).await, serve_with_keys(world).await)
+    });
+    let member =
+        environment(&[("HYDRASCALE_CLI_ADDRESS", &address), ("HYDRASCALE_CLI_API_KEY", &key)]);
+    assert_eq!(call(&member, "hydrascale status", "").0, 0);
+    let (code, _, err) = call(&member, "hydrascale status --check", "");
+    assert!(code == 1 && err.contains("cluster:read"), "{err}");
 }
 
 #[test]
