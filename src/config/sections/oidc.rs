@@ -1,6 +1,7 @@
 //! Identity providers (`oidc`).
 
 pub(crate) mod admission;
+mod group_lists;
 mod stored;
 
 use std::collections::BTreeMap;
@@ -279,6 +280,7 @@ impl ProviderConfig {
             }
             _ => {}
         }
+        provider.refuse_unclear_groups(reader);
         provider.refuse_public(reader);
         provider.report_unmatchable(reader);
         Some(provider)

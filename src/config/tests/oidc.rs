@@ -177,3 +177,28 @@ fn the_lists_of_an_additional_tailnet_have_the_same_rules() {
     rules.allowed_groups.push(" ".to_owned());
     assert!(provider.tidy_rules(&mut rules).is_err());
 }
+
+#[test]
+fn the_name_of_a_group_is_never_split_at_a_space() {
+    for keys in [
+        "allowed_groups: 'vpn, Domain Users'",
+        "allowed_groups: 'cn=Domain Users,dc=example'",
+        "roles: {owner: Domain Admins}",
+    ] {
+        let config = check(&with(keys)).unwrap();
+        assert!(mistakes(&config).contains("has a space that may separate groups"), "{keys}");
+        let provider = &config.oidc.providers[0];
+        let mut groups =
+            provider.roles.iter().flat_map(|(_, groups)| groups).chain(&provider.allowed_groups);
+        assert!(groups.all(|group| group.contains("Domain ")), "{keys}");
+    }
+    let variable = [("HEADSCALE_OIDC_ALLOWED_GROUPS", "vpn ops")];
+    for config in [
+        check(&with("allowed_groups: [vpn, Domain Users]")),
+        check(&with("allowed_groups: 'vpn, ops'")),
+        check_with(&variable, &with("")),
+    ] {
+        let config = config.unwrap();
+        assert_eq!((&*mistakes(&config), config.oidc.providers[0].allowed_groups.len()), ("", 2));
+    }
+}

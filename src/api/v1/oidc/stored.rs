@@ -24,7 +24,7 @@ const OVERRIDDEN: &str = "the configuration file overrides the stored provider: 
                           provider on each replica and reload, or run `oidc remove`";
 
 pub(super) async fn test(call: Call, _: Path<0>, body: NewProvider) -> ApiResult<ProviderTest> {
-    let config = ProviderConfig::from_stored(&body.settings.to_string(), "")
+    let config = ProviderConfig::from_request(&body.settings.to_string())
         .map_err(|errors| ApiError::bad_request(errors.to_string().replace('\n', "; ")))?;
     config.check_lists().map_err(|error| ApiError::bad_request(error.to_string()))?;
     check_admission(&config, body.allow_all)?;
@@ -34,10 +34,17 @@ pub(super) async fn test(call: Call, _: Path<0>, body: NewProvider) -> ApiResult
         secret => secret.to_owned(),
     };
     let state = call.state();
+    let has_owner = state.users().any(|user| user.role == UserRole::Owner && config.has_user(user));
+    let forgets_owner = config.roles.iter().all(|(role, _)| *role != UserRole::Owner);
+    if has_owner && forgets_owner && !config.roles.is_empty() {
+        return Err(ApiError::bad_request(
+            "the owners would lose their role at their next login, because oidc.roles has no key \
+             owner: list their groups there, or write owner: [] to have no owner",
+        ));
+    }
     let row = seal_provider(&call.webhooks().noise_key, &state, settings, &secret)?;
     let id = TestId::random();
     call.operations()?.test_provider(id, &row).await?;
-    let has_owner = state.users().any(|user| user.role == UserRole::Owner && config.has_user(user));
     Ok(ProviderTest {
         id: id.to_string(),
         url: format!("{}{}", call.server_url(), id.link()),

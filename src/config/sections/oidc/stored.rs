@@ -3,10 +3,11 @@
 use std::path::Path;
 
 use super::{ClientSecret, DEFAULT_NAME, OidcConfig, PkceMethod, ProviderConfig, read_issuer};
+use crate::compat::is_within;
 use crate::file::{self, Environment, Source};
 use crate::reader::{Reader, Remarks};
 use crate::values::to_json;
-use crate::{ApiSecret, ConfigError, ConfigErrors, Origin};
+use crate::{ApiSecret, Config, ConfigError, ConfigErrors, Origin};
 
 /// Keys that would store a secret in plain text, or let an API caller read the files of a replica.
 /// `admit_all` is a field of the request.
@@ -24,6 +25,18 @@ impl ProviderConfig {
     /// # Errors
     /// A key is invalid or unknown. Unlike in a file, none is tolerated.
     pub fn from_stored(settings: &str, secret: &str) -> Result<Self, ConfigErrors> {
+        Self::parse(settings, secret, false)
+    }
+
+    /// Parses the JSON of a provider that is about to be stored.
+    ///
+    /// # Errors
+    /// As [`Self::from_stored`], or a list of groups is ambiguous.
+    pub fn from_request(settings: &str) -> Result<Self, ConfigErrors> {
+        Self::parse(settings, "", true)
+    }
+
+    fn parse(settings: &str, secret: &str, is_new: bool) -> Result<Self, ConfigErrors> {
         let source = Source::parse(Path::new("settings"), &format!(r#"{{"oidc": {settings}}}"#))?;
         let environment = Environment::default();
         let mut reader = Reader::new(&environment, source);
@@ -31,7 +44,10 @@ impl ProviderConfig {
             return Err(error(&format!("{key} works only in the configuration file; remove it")));
         }
         let issuer = read_issuer(&mut reader, "oidc", false);
-        let provider = Self::read_options(&mut reader, "oidc", DEFAULT_NAME, issuer.as_ref());
+        let mut provider = Self::read_options(&mut reader, "oidc", DEFAULT_NAME, issuer.as_ref());
+        if is_new {
+            provider.refuse_unclear_groups(&mut reader);
+        }
         // Some providers require PKCE, and those that lack it ignore its parameters.
         let needs_pkce = secret.is_empty() || reader.lookup("oidc.pkce.enabled").is_none();
         reader.report_unknown_keys();
@@ -58,9 +74,15 @@ impl OidcConfig {
     /// Returns the block `oidc` of a YAML file, without validating its keys.
     ///
     /// # Errors
-    /// The file cannot be parsed, or has no such block.
+    /// The file cannot be parsed, has no such block, or has a mistake beside it. That may be a key
+    /// of the block with a wrong indentation.
     pub fn block_of_file(path: &Path) -> Result<serde_json::Value, ConfigErrors> {
         let source = file::read(Some(path.to_owned()))?;
+        let (mut config, _) = Config::read(Reader::new(&Environment::default(), source.clone()));
+        config.mistakes.retain(|mistake| !is_within(&mistake.key, "oidc"));
+        if !config.mistakes.is_empty() {
+            return Err(ConfigErrors(config.mistakes));
+        }
         source
             .tree
             .find("oidc")
@@ -99,6 +121,31 @@ mod tests {
         let mut reader = Reader::new(&environment, source);
         assert!(OidcConfig::read(&mut reader).providers.is_empty());
         assert!(reader.finish().notices[0].0.starts_with("oidc.scim has no effect"));
+    }
+
+    #[test]
+    fn a_key_that_has_slipped_out_of_the_block_is_not_dropped() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (line, problem) in [
+            ("allowed_domains: [a.example]", Some("did you mean oidc.allowed_domains")),
+            ("\u{a0}\u{a0}allowed_domains: [a.example]", Some("no-break space")),
+            ("server_url: https://vpn.example", None),
+        ] {
+            let text = format!("oidc:\n  issuer: https://id\n  client_id: a\n{line}\n");
+            std::fs::write(&file, text).unwrap();
+            match OidcConfig::block_of_file(file.path()) {
+                Ok(block) => assert!(problem.is_none() && block["client_id"] == "a", "{line}"),
+                Err(errors) => assert!(errors.to_string().contains(problem.unwrap()), "{errors}"),
+            }
+        }
+    }
+
+    #[test]
+    fn a_stored_list_of_groups_keeps_its_meaning() {
+        let settings = r#"{"issuer": "https://id", "client_id": "a", "allowed_groups": "it ops"}"#;
+        let stored = ProviderConfig::from_stored(settings, "").unwrap();
+        assert_eq!(stored.allowed_groups, ["it", "ops"]);
+        assert!(ProviderConfig::from_request(settings).is_err());
     }
 
     #[test]

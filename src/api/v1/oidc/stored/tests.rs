@@ -110,6 +110,7 @@ async fn unsafe_or_misspelled_settings_get_no_test_link() {
         ("client_secret_path", "/etc/passwd", true, "only in the configuration file"),
         ("scim", "on", true, "only in the configuration file"),
         ("allowed_domains", "@a.example", true, "matches nobody"),
+        ("allowed_groups", "Domain Users", true, "may separate groups"),
         ("alowed_groups", "ops", true, "did you mean oidc.allowed_groups"),
     ] {
         let mut body = provider("https://id", "hush");
@@ -117,6 +118,22 @@ async fn unsafe_or_misspelled_settings_get_no_test_link() {
         body["allowAll"] = json!(allow_all);
         let (status, response) = tailnet.call("POST", "/oidc/provider/test", Some(body)).await;
         assert!(status == 400 && response.to_string().contains(error), "{key}: {response}");
+    }
+}
+
+#[tokio::test]
+async fn roles_without_an_owner_must_say_so() {
+    let tailnet = TestTailnet::new().await;
+    set(&tailnet, provider("https://id", "hush")).await;
+    for (roles, expected) in [
+        (json!({"admin": ["ops"]}), 400),
+        (json!({"admin": ["ops"], "owner": []}), 200),
+        (json!({"owner": ["leads"]}), 200),
+    ] {
+        let mut body = provider("https://id", "hush");
+        body["settings"]["roles"] = roles;
+        let (status, response) = tailnet.call("POST", "/oidc/provider/test", Some(body)).await;
+        assert_eq!(status, expected, "{response}");
     }
 }
 
