@@ -247,6 +247,8 @@ async fn a_made_up_login_is_registered_and_a_rejected_one_is_not() {
 
     tailnet.ok("POST", "/debug/node", debug(&id("b"))).await;
     tailnet.ok("POST", "/auth/reject", json!({"authId": id("b")})).await;
+    let (_, log) = tailnet.call("GET", "/audit?limit=1", None).await;
+    assert!(log["records"][0]["target"].as_str().unwrap().starts_with("login of "), "{log}");
     let late = json!({"user": "alice", "authId": id("b")});
     assert_eq!(tailnet.call("POST", "/auth/register", Some(late)).await.0, 400);
 }

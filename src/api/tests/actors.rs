@@ -16,6 +16,7 @@ async fn start() -> TestTailnet {
         provider_id: "https://id/7".to_owned(),
         name: "ann".to_owned(),
         email: "ann@example.org".to_owned(),
+        display_name: "Ann Lee".to_owned(),
         role: Some(UserRole::Admin.into()),
         ..SyncUser::default()
     };
@@ -58,13 +59,18 @@ fn texts<'a>(list: &'a Value, field: &str) -> Vec<&'a str> {
 #[tokio::test]
 async fn each_name_of_a_person_lists_all_of_their_records_and_no_others() {
     let tailnet = start().await;
-    for name in NAMES {
+    for name in NAMES.into_iter().chain(["ann lee", "Ann Lee %3Cann@example.org%3E"]) {
         let path = format!("/audit?actor={}", name.replace(' ', "+"));
         let page = tailnet.call("GET", &path, None).await.1;
         let actions = texts(&page["records"], "action");
         assert_eq!(actions, ["node.rename", "node.rename", "sso.sign_in"], "{name}");
     }
-    for (part, count) in [("0b0b0b0b0b0b", 1), ("of+user", 3)] {
+    for (part, count) in [
+        ("0b0b0b0b0b0b", 1),
+        ("api-key:0b0b0b0b0b0b", 1),
+        ("hskey-api-0b0b0b0b0b0b-***", 1),
+        ("of+user", 3),
+    ] {
         let page = tailnet.call("GET", &format!("/audit?actor={part}"), None).await.1;
         assert_eq!(texts(&page["records"], "id").len(), count, "{part}");
     }

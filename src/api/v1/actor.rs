@@ -59,7 +59,22 @@ impl Actor {
         named.map_or_else(|| Self::find_person(state, text), Ok)
     }
 
+    /// Returns the people with this display name.
+    pub(super) fn with_display_name(state: &State, text: &str) -> Vec<Self> {
+        let wanted = text.to_lowercase();
+        let named = state.users().filter(|user| user.display_name.to_lowercase() == wanted);
+        named.map(|user| Self::person(user)).collect()
+    }
+
+    fn person(user: &User) -> Self {
+        let accounts = accounts_of(user).map(str::to_owned).collect();
+        Self::Person { id: user.id.0, name: user.audit_name(), accounts }
+    }
+
     fn find_person(state: &State, text: &str) -> ApiResult<Self> {
+        // A mail program writes an address as `Name <address>`.
+        let bracketed = text.strip_suffix('>').and_then(|rest| rest.rsplit_once('<'));
+        let text = bracketed.map_or(text, |(_, address)| address);
         let reference = match text.strip_prefix("user:").or_else(|| text.strip_prefix("user ")) {
             Some(id) if id.parse::<u64>().is_ok() => format!("id:{id}"),
             Some(name) => format!("name:{name}"),
@@ -67,11 +82,7 @@ impl Actor {
         };
         let deleted = Vec::from_iter(state.deleted_users().map(|user| Arc::new(user.row)));
         let users = matching_users(&reference, state.users().chain(&deleted));
-        let mut found = users.into_iter().map(|user| Self::Person {
-            id: user.id.0,
-            name: user.audit_name(),
-            accounts: accounts_of(user).map(str::to_owned).collect(),
-        });
+        let mut found = users.into_iter().map(|user| Self::person(user));
         match (found.next(), found.next()) {
             (Some(only), None) => Ok(only),
             (Some(one), Some(other)) => {

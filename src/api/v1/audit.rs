@@ -54,23 +54,23 @@ fn build_page(state: &State, params: &Params) -> ApiResult<RecordsResponse> {
     Ok(RecordsResponse { records, next, object: params.text("object").map(str::to_owned) })
 }
 
-/// Returns the condition `actor`. A person matches under all of their names, and another text as a
-/// substring.
+/// Returns the condition `actor`. A person matches under all of their names. Another text also
+/// matches as a substring, so a display name that someone has chosen hides no record.
 fn build_actor_filter(state: &State, params: &Params) -> ApiResult<impl Fn(&&AuditRow) -> bool> {
     let text = params.text("actor").map(str::trim);
-    let person = match text.map(|text| Actor::find(state, text)) {
-        Some(Ok(person @ Actor::Person { .. })) => Some(person),
-        Some(Err(error)) if error.kind() != ErrorKind::NotFound => {
-            return Err(error.at("query.actor"));
+    let (actors, part) = match text.map(|text| (text, Actor::find(state, text))) {
+        None => (Vec::new(), Some("")),
+        Some((_, Ok(person @ Actor::Person { .. }))) => (vec![person], None),
+        Some((text, Ok(named))) => (vec![named], Some(text)),
+        Some((text, Err(error))) if error.kind() == ErrorKind::NotFound => {
+            (Actor::with_display_name(state, text), Some(text))
         }
-        Some(Ok(Actor::Named(_)) | Err(_)) | None => None,
+        Some((_, Err(error))) => return Err(error.at("query.actor")),
     };
     Ok(move |row: &&AuditRow| {
         let recorded = row.entry.as_ref().map_or("", |entry| &entry.actor);
-        match &person {
-            Some(person) => person.matches(recorded),
-            None => text.is_none_or(|part| recorded.contains(part)),
-        }
+        part.is_some_and(|part| recorded.contains(part))
+            || actors.iter().any(|actor| actor.matches(recorded))
     })
 }
 

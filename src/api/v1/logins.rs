@@ -111,6 +111,11 @@ async fn reject(mut call: Call, _: Path<0>, body: DecisionRequest) -> ApiResult<
     if let Some(check) = state.ssh_check(auth_id.as_str()) {
         return decide_ssh_check(&mut call, check, false).await;
     }
+    if let Some(login) = state.pending_login(auth_id.as_str()) {
+        let source = login.source.map(|ip| format!(" from {ip}")).unwrap_or_default();
+        let hostname = pending_logins::shorten(&login.hostinfo().hostname);
+        call.set_target(format!("login of {hostname:?}{source}"));
+    }
     let auth_id = auth_id.to_string();
     call.propose(Op::RejectLogin(RejectLogin { auth_id })).await?;
     Ok(Empty {})

@@ -47,6 +47,6 @@ pub(crate) async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<Pending
     run_blocking(read).await
 }
 
-fn shorten(text: &str) -> String {
+pub(super) fn shorten(text: &str) -> String {
     text.chars().take(REPORTED_CHARS_MAX).collect()
 }

@@ -21,6 +21,11 @@ impl AuditHistory {
     /// Creates the filter for an object such as `node 7` or `group:ops`, or for a current or former
     /// name or address. It reads the whole log.
     pub fn of(state: &State, query: &str) -> Self {
+        if let Some(id) = query.strip_prefix("id:") {
+            let objects = ["node", "user"].map(|kind| format!("{kind} {id}")).into();
+            return Self { query: query.to_owned(), objects };
+        }
+        let query = query.strip_prefix("name:").unwrap_or(query);
         let mut objects = BTreeSet::from([query.to_owned()]);
         objects.extend(query.parse().ok().and_then(object_of));
         let name = short_name(state, query);

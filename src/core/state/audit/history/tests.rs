@@ -27,7 +27,8 @@ fn a_deleted_node_is_found_by_its_id_its_owner_and_each_of_its_names() {
     let dns_name = format!("second.{}.", net.state.base_domain());
     let of_node =
         ["node 1", "node:1", "first", "second", "SECOND", dns_name.as_str(), "100.64.0.1"];
-    for query in of_node.into_iter().chain(["user 1", "user:1", "ann", "ann@"]) {
+    for query in of_node.into_iter().chain(["user 1", "user:1", "id:1", "name:ann", "ann", "ann@"])
+    {
         let actions = ["node.login", "node.rename", "node.rename", "node.delete"];
         assert_eq!(history(&net, query), actions, "{query}");
     }
