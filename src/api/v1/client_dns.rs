@@ -7,8 +7,9 @@ use std::time::Duration;
 use futures::future::join_all;
 use hydrascale_explain::connection::needs_tailscale_dns;
 use hydrascale_maps::c2n::split_answer;
+use hydrascale_netmap::dns::{DnsConfig, DnsSettings};
 use hydrascale_netmap::{NetmapInput, NodeContext};
-use hydrascale_state::Node;
+use hydrascale_state::{Node, State, normal_domain};
 use hydrascale_types::NodeId;
 use serde::Deserialize;
 
@@ -38,10 +39,19 @@ pub(super) async fn notes(
     if !needs_tailscale_dns(NodeContext { config: &config, input, now: call.now() }, name) {
         return Vec::new();
     }
+    if lacks_magic_dns(&config.dns, &input.state, name) {
+        let note = format!("MagicDNS is off in this tailnet, so devices may not find {name:.256}");
+        return sources.iter().map(|id| (*id, note.clone())).collect();
+    }
     let nodes = sources.iter().filter_map(|id| input.state.node(*id)).map(Arc::as_ref);
     let connected = nodes.filter(|node| input.state.is_connected(node)).take(DEVICES_MAX);
     let asked = Vec::from_iter(connected.map(|node| ask(call, node, name)));
     join_all(asked).await.into_iter().flatten().collect()
+}
+
+fn lacks_magic_dns(config: &DnsConfig, state: &State, name: &str) -> bool {
+    normal_domain(name).ends_with(&format!(".{}", config.base_domain))
+        && !DnsSettings::of(config, state).magic_dns
 }
 
 async fn ask(call: &Call, node: &Node, name: &str) -> Option<(NodeId, String)> {
@@ -68,6 +78,23 @@ fn note(device: &str, name: &str, http: &[u8]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_name_below_the_base_domain_needs_magic_dns() {
+        let state = hydrascale_state::testing::Tailnet::new().state;
+        for (magic_dns, name, expected) in [
+            (false, "Wiki.tail.test.", true),
+            (false, "wiki.example.com", false),
+            (true, "wiki.tail.test", false),
+        ] {
+            let config = DnsConfig {
+                magic_dns,
+                base_domain: "tail.test".to_owned(),
+                ..DnsConfig::default()
+            };
+            assert_eq!(lacks_magic_dns(&config, &state, name), expected, "{name}");
+        }
+    }
 
     #[test]
     fn only_a_device_that_says_so_has_turned_off_dns() {

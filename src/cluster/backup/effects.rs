@@ -49,7 +49,9 @@ pub(super) fn compare(versions: [&Tailnets; 2], id: TailnetId, now: Timestamp) -
         is_settled &= copy.settle();
         NetmapInput::of(0, copy.state())
     });
+    // The configuration file is not known here, so its default stands in.
     let mut config = NetmapConfig::default();
+    config.dns.magic_dns = true;
     after.state.base_domain().clone_into(&mut config.dns.base_domain);
     let mut effects = Comparison::of(&before, &after, &config, now).effects(&Authority::UNLIMITED);
     effects.incomplete |= !is_settled;

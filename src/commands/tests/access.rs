@@ -87,6 +87,7 @@ fn an_explanation_takes_a_person_and_a_url() {
         ("erin@example.com HTTP://Wiki.example.com", "to wiki.example.com port 80 over tcp"),
         ("erin␣gray postgres://app:secret@db-1/shop", "to db-1 port 5432"),
         ("erin wiki.example.com:8443/start", "to wiki.example.com port 8443"),
+        ("erin <udp://db-1:53>", "to db-1 port 53 over udp"),
         ("erin other://[fd00::1]:81#a", "to fd00::1 port 81"),
     ] {
         let text = run(&format!("policy explain {question}")).unwrap();

@@ -371,7 +371,8 @@ fn name_warning(users: &PolicyUsers, at: Position, token: &str) -> Option<Policy
         ),
         0 if !users.is_known() => return None,
         0 => format!(
-            "user {token:?} does not exist; any user who later takes this name will get its access"
+            "user {token:?} does not exist; unless the name is reserved, any user who later takes \
+             it will get its access"
         ),
         several => format!("user {token:?} matches {several} users and is ignored"),
     };

@@ -163,7 +163,9 @@ pub enum ExplainErrorReason {
         remedies: String,
     },
     /// A name that several users have; rules ignore such names.
-    #[error("{name:?} is the name of several users (ids {ids}): specify an email address")]
+    #[error(
+        "{name:?} means several users (ids {ids}): give a name or an address that only one has"
+    )]
     ManyUsers {
         /// Name in the question.
         name: String,
@@ -223,13 +225,16 @@ impl Question {
     /// Names the invalid part.
     pub fn parse(src: &str, dst: &str, proto: Option<&str>) -> Result<Self, ExplainError> {
         let at = |part| move |reason| ExplainError { part, reason };
+        // Mail programs put a URL into angle brackets.
+        let dst = dst.trim().trim_start_matches('<').trim_end_matches('>');
+        let is_udp = dst.to_lowercase().starts_with("udp://");
         let url = url::authority(dst.trim()).transpose().map_err(at(Part::Dst))?;
         let (dst, port) =
             split_port(url.as_deref().unwrap_or_else(|| dst.trim())).map_err(at(Part::Dst))?;
         let protocol = proto
             .map(str::trim)
             .filter(|proto| !proto.is_empty())
-            .or_else(|| url.is_some().then_some("tcp"))
+            .or_else(|| url.is_some().then_some(if is_udp { "udp" } else { "tcp" }))
             .map(|proto| parse_protocol(&proto.to_lowercase()))
             .transpose()
             .map_err(|error| ExplainErrorReason::Protocol(error.to_string()))
