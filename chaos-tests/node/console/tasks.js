@@ -314,7 +314,10 @@ async function undoRemoval(admin) {
     await admin.click('Actions for shed');
     await admin.page.getByRole('menuitem', { name: 'Remove' }).click();
     await admin.field('Lost or stolen').setChecked(isStolen);
-    await admin.confirm('Remove');
+    if (!isStolen) return admin.confirm('Remove');
+    await admin.click('Remove');
+    await admin.see('The thief can still get in');
+    await admin.confirm('Close');
   }
   await register(['shed']);
   await remove(false);
