@@ -73,9 +73,11 @@ impl Credential {
             .and_then(|prefix| state.api_key_by_prefix(prefix))
             .ok_or_else(|| self.invalid())?;
         if stored.is_expired(now) {
-            return Err(unauthorized(match stored.user_id {
-                Some(_) => "the API key has expired: run `hydrascale login` again",
-                None => "the API key has expired: create a new one with `apikeys create`",
+            return Err(unauthorized(match stored.is_session && stored.user_id.is_some() {
+                true => "the API key has expired or was revoked: run `hydrascale login` again",
+                false => {
+                    "the API key has expired or was revoked: create a new one with `apikeys create`"
+                }
             }));
         }
         let key = Entity::ApiKey(stored.id);

@@ -171,7 +171,7 @@ fn similar_word(error: &clap::Error) -> Option<&str> {
     if let ContextValue::Strings(words) = similar {
         // The most similar word is last. Aliases of two letters, such as `ls`, resemble too much.
         let word = words.iter().rfind(|word| word.len() > 2);
-        return word.or_else(|| words.last()).map(String::as_str);
+        return word.or_else(|| words.last().filter(|word| word.len() > 1)).map(String::as_str);
     }
     let ContextValue::String(word) = similar else {
         return None;

@@ -6,8 +6,10 @@ use hydrascale_types::terminal::escape;
 
 use crate::time::{ZONE, is_formatted};
 
-/// Escape sequences of a coloured table: red, green, cyan and the default colour. None can hide text.
-pub(super) const COLORS: &[&str] = &["\x1b[38;5;9m", "\x1b[38;5;10m", "\x1b[38;5;14m", "\x1b[39m"];
+/// Escape sequences of a coloured table: red, green, cyan, the default colour, and what replaces
+/// them with `NO_COLOR`. None can hide text.
+pub(super) const COLORS: &[&str] =
+    &["\x1b[38;5;9m", "\x1b[38;5;10m", "\x1b[38;5;14m", "\x1b[39m", "\x1b[m"];
 
 /// Width of a table without `--wide`, which fits a common terminal window.
 const WIDTH_MAX: usize = 120;

@@ -177,7 +177,13 @@ pub(crate) async fn for_each<'a, 'b, T: Target>(
         }
         let label = target.error_label();
         let result = Box::pin(run(target, context)).await;
-        if let Err(error) = result {
+        if let Err(mut error) = result {
+            // Earlier targets may have changed.
+            if let Some(ClientError::Declined(text)) = error.downcast_mut()
+                && index > 0
+            {
+                *text = format!("Skipped target {} of {count} ({label})", index + 1);
+            }
             print_if_stopped(error, context.out).map_err(|error| match count {
                 1 => error,
                 _ => error.context(format!("stopped at target {} of {count} ({label})", index + 1)),

@@ -158,6 +158,7 @@ async fn show_session(api: &ApiClient, context: &mut Context<'_, '_>) -> anyhow:
         ("Role:", session.role.clone().unwrap_or_default()),
         ("Permissions:", permissions),
         ("Expiration:", time::shown(session.expiration)),
+        ("Warning:", super::status::block_of(&session).unwrap_or_default()),
     ];
     let known_facts = facts.iter().filter(|(_, value)| !value.is_empty());
     let lines: Vec<String> = known_facts.map(|(name, value)| format!("{name:13}{value}")).collect();

@@ -119,6 +119,15 @@ pub(super) async fn read<R: DeserializeOwned>(
     api.call(call.stale()).await.map(Some)
 }
 
+/// Returns the reason why the caller or all nodes have no access.
+pub(super) fn block_of(session: &SessionResponse) -> Option<String> {
+    let is_suspended = session.user.as_ref().is_some_and(|user| !user.suspended_by.is_empty());
+    match &session.tailnet_state {
+        Some(state) => Some(format!("the tailnet is {state}, so its nodes have no access")),
+        None => is_suspended.then(|| "your account is suspended: ask an administrator".to_owned()),
+    }
+}
+
 impl Status {
     async fn fetch(api: &ApiClient) -> Result<Self, ClientError> {
         let session = api.call(GET_SESSION.call([]).stale()).await?;
@@ -135,6 +144,7 @@ impl Status {
             Some(_) => None,
         };
         let profiles = profiles.into_iter().flat_map(|list| list.profiles);
+        let block = block_of(&session);
         Ok(Self {
             server: api.server_name(),
             tailnet: session.tailnet.unwrap_or_else(|| FIRST_TAILNET_NAME.to_owned()),
@@ -149,7 +159,7 @@ impl Status {
                     .count()
             }),
             cluster: cluster.map(ClusterHealth::of),
-            warnings: profiles.flat_map(|profile| profile.warnings).collect(),
+            warnings: block.into_iter().chain(profiles.flat_map(|one| one.warnings)).collect(),
         })
     }
 

@@ -184,8 +184,14 @@ async fn set_state(
 ) -> anyhow::Result<()> {
     let sentence: fn(&TailnetJson) -> String =
         |tailnet| format!("Tailnet {} is {}", tailnet.name, tailnet.state);
-    for_each(names, context, async |name, context| update(&name, change, sentence, context).await)
-        .await
+    for_each(names, context, async |name, context| {
+        if change.suspended == Some(true) && context.shows_preview() {
+            let question = format!("Suspend {name}, and disconnect all of its nodes?");
+            context.confirm(&question, "Tailnet not suspended")?;
+        }
+        update(&name, change, sentence, context).await
+    })
+    .await
 }
 
 async fn create(args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {

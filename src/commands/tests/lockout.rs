@@ -66,8 +66,10 @@ fn nothing_changes_if_two_targets_would_each_lock_out_the_caller() {
 fn removing_the_last_owner_needs_a_typed_word_and_only_one_answer() {
     let replica = Replica::start(async |socket| serve(office().await, socket));
     run(&replica, "users role set frank owner").unwrap();
+    run(&replica, "users create zoe").unwrap();
     for (line, answer, result) in [
         ("users role set frank member", "y", "Nothing was changed"),
+        ("users suspend zoe frank", "n", "Skipped target 2 of 2 (frank)"),
         ("users delete frank", "y", "User not destroyed"),
         ("users delete frank", "confirm", "Deleted user frank"),
     ] {
