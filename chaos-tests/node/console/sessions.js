@@ -20,6 +20,7 @@ module.exports = async ({ open, serverUrl }) => {
     ...nodeRows,
     ...preparedUsers,
     suspension,
+    endedSession,
     lockouts,
     outageBar,
   ];
@@ -38,13 +39,25 @@ async function skipLink({ admin }) {
 }
 
 async function hiddenActions({ open }) {
-  const [reader, writer] = [await open(), await open()];
+  const reader = await open();
   await reader.followLinkCommand('apikeys link --scope users:read');
   await reader.page.getByText('Some actions are hidden').click();
   await check(reader, 'hidden actions', [/Users .*requires the scope users,/]);
-  await writer.followLinkCommand(await reader.linkCommand());
-  await writer.see('Create user');
-  for (const { page } of [reader, writer]) await page.close();
+  await reader.followLinkCommand(await reader.linkCommand());
+  await reader.page.waitForURL(/#\/users$/);
+  await reader.settle();
+  assert.match(await reader.page.innerText('body'), /Replace this session/);
+  await reader.confirm('Use the link');
+  await reader.see('Create user');
+  await reader.page.close();
+}
+
+async function endedSession({ open }) {
+  const person = await signInAs(open, 'uma', 'member');
+  await administer('users delete uma');
+  await person.see('Sign in to Hydrascale');
+  assert.match(await person.page.getByRole('alert').innerText(), /^Your session has ended/);
+  await person.page.close();
 }
 
 async function secondTailnet({ admin, open }) {

@@ -1,7 +1,7 @@
 // Frame around every page: navigation, search and health.
 
 import { BookOpen, LogOut, Menu as Bars, Search } from 'lucide-preact';
-import { useLayoutEffect, useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { decisionCount } from './access/requests';
 import { Health } from './cluster/health';
 import { EnforcementNotice } from './enforcement_notice';
@@ -11,7 +11,7 @@ import { PAGES, type PageEntry, findPage, isReadable } from './pages';
 import { waitingCount } from './pages/logins';
 import { routerCount } from './pages/routes';
 import { askAboutDraft } from './policy/leave';
-import { link, route } from './route';
+import { link, replacePage, route } from './route';
 import { signOut } from './sign_in';
 import { Switcher } from './switcher';
 import { Button, Icon, Logo, Page } from './ui';
@@ -148,7 +148,7 @@ function Main() {
   const entry = findPage(page);
   // A session that may not read the machines starts at another page.
   const first = location.hash.length <= 2 && !isReadable(entry!) && Object.values(PAGES).flat().find(isReadable);
-  useLayoutEffect(() => void (first && first !== entry && location.replace(`#/${first.path}`)), [first]);
+  useEffect(() => void (first && first !== entry && replacePage(first.path)), [first]);
   const blocked = blockedUser();
   return (
     <main key={`${page}/${id}`} id="content" tabindex={-1}>

@@ -31,7 +31,10 @@ export function fieldOf({ location, status, message }: ApiError, fields: Field[]
   const texts = fields.filter((field) => field.type !== 'checkbox');
   const only = (found: Field[]) => (found.length === 1 ? found[0] : undefined);
   const isQuoted = (field: Field) => words(values[field.name] ?? '').some((word) => message.includes(`"${word}"`));
-  return only(texts.filter(isQuoted)) ?? only(texts.filter((field) => !field.isOptional));
+  // A label of one word, such as Name, is too common in messages.
+  const isMentioned = ({ label = '' }: Field) => label.includes(' ') && message.includes(label.toLowerCase());
+  const isRequired = (field: Field) => !field.isOptional;
+  return [isQuoted, isMentioned, isRequired].map((test) => only(texts.filter(test))).find(Boolean);
 }
 
 /** Replaces the names that the API has for the fields, such as `endpointUrl`, by their labels. */

@@ -25,3 +25,9 @@ export function setParameters(parameters: Record<string, string>) {
   history.replaceState(null, '', link(id ? `${page}/${id}` : page, { ...Object.fromEntries(query), ...parameters }));
   redraw();
 }
+
+/** Shows another page in place of this one. Unlike a navigation, it leaves a dialog open. */
+export function replacePage(page: string) {
+  history.replaceState(null, '', link(page, {}));
+  redraw();
+}

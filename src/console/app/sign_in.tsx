@@ -49,10 +49,12 @@ export const SignIn = () => (
 function Refusal({ error: { status, message } }: { error: ApiError }) {
   const tailnet = tailnetOfPage();
   const isStranger = status === 403 && tailnet;
+  // The server's advice is about API keys, which a person with a session has never seen.
+  const hasEnded = status === 401 && ownsKey() && 'Your session has ended. Sign in again, or ask an administrator.';
   return (
     <>
       <Notice tone="bad">
-        {isStranger ? `Your session has no rights in the tailnet ${tailnet}.` : <Message text={message} />}
+        {isStranger ? `Your session has no rights in the tailnet ${tailnet}.` : hasEnded || <Message text={message} />}
       </Notice>
       {isStranger && (
         <>

@@ -23,6 +23,8 @@ test('an error appears at the field that it names or quotes', () => {
   const at = (error) => fieldOf({ status: 400, location: '', message: '', ...error }, fields, values)?.name;
   assert.equal(at({ location: 'body.domain' }), 'domain');
   assert.equal(at({ location: 'body', message: '"x" is not an address' }), 'servers');
+  fields.push({ name: 'baseDomain', label: 'Base domain' });
+  assert.equal(at({ message: 'the base domain overlaps another' }), 'baseDomain');
   assert.equal(at({ status: 503, message: '"x" is unavailable' }), undefined);
 });
 

@@ -62,7 +62,7 @@ test('the change that locks out the caller is the last one', async () => {
 test('a caller who keeps their access still changes the others', async () => {
   const { changed, error } = await suspend({ me: ['own_access', 'last_owner'], a: [], b: [] }, 'no');
   assert.deepEqual(changed, ['a', 'b']);
-  assert.match(error.message, /1 of 3 \(me\)/);
+  assert.match(error.message, /changed: a, b. Not changed: me/);
 });
 
 test('accepting all never covers the last owner', async () => {

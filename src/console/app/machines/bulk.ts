@@ -62,6 +62,9 @@ export function forEach<T extends Named>(
       return;
     }
     const [[, first], failed] = [failures[0], failures.map(([machine]) => machine)];
+    const changed = machines.filter((machine) => !failed.includes(machine));
+    if (signal.aborted && changed.length > 0)
+      throw new ApiError(`Stopped. Already changed: ${listed(changed)}. Not changed: ${listed(failed)}.`);
     const scope = machines.length > 1 ? `failed for ${failed.length} of ${machines.length} (${listed(failed)}): ` : '';
     throw new ApiError(scope + first.message, first.status, first.location);
   };

@@ -23,7 +23,7 @@ export function expiryChoices(machines: Machine[]) {
   return [
     ['date', 'Expire on a date'],
     ...(states.some((state) => state !== 'disable') ? extensions : []),
-    ...(states.includes('disable') ? [['enable', 'Turn on expiry, with the default key lifetime']] : []),
+    ...(states.includes('disable') ? [['enable', "Turn on expiry: the tailnet's key lifetime, or else 180 days"]] : []),
     ['disable', 'Never expire'],
     ['now', states.every((state) => state === 'now') ? 'Stay expired' : 'Expire now, and require a new login'],
   ];

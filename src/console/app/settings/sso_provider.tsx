@@ -14,14 +14,19 @@ const TITLE = 'Set up single sign-on';
 /** The provider can be tested only with both. */
 const SCOPES = ['cluster:secrets', 'users:read'];
 const FIELDS: Field[] = [
-  { name: 'issuer', label: 'Issuer', hint: 'For example, https://accounts.google.com.' },
+  {
+    name: 'issuer',
+    label: 'Issuer',
+    hint: 'For example, https://accounts.google.com.',
+    check: (url) => url.includes('/.well-known/') && 'Enter only the part before /.well-known.',
+  },
   { name: 'client_id', label: 'Client ID' },
   {
     name: 'clientSecret',
     label: 'Client secret',
     type: 'password',
     isOptional: true,
-    hint: 'Leave empty to keep the stored secret.',
+    hint: 'If a secret is stored, leave this empty to keep it.',
   },
   { name: 'allowed_domains', label: 'Allowed domains', isOptional: true, hint: 'For example, example.com.' },
   { name: 'allowed_users', label: 'Allowed email addresses', isOptional: true },

@@ -1,6 +1,6 @@
 // Preview and confirmation of an undo or a restore.
 
-import { asError } from '../api';
+import { ApiError, asError } from '../api';
 import { type DryRun, dryRun } from '../dry_run';
 import { Effects } from '../effects';
 import { type DialogProps, type Field, openLater } from '../form';
@@ -61,7 +61,12 @@ export function review({
       submit,
       content: [describe(shown), <Effects of={shown} />],
       fields: conflicts.length > 0 ? [SKIP] : [],
-      action: (values) => change(request, { ...body, skipConflicts: SKIP.name in values }, { shown, describe }),
+      async action(values) {
+        const skipConflicts = SKIP.name in values;
+        if (conflicts.length > 0 && !skipConflicts)
+          throw new ApiError('Select this, or resolve the conflicts first.', 409, SKIP.name);
+        await change(request, { ...body, skipConflicts }, { shown, describe });
+      },
     };
   }
   const refuse = (thrown: unknown) => ({

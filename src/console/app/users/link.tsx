@@ -67,7 +67,12 @@ export function linkAccount(user: User): DialogProps {
   }
   return {
     title: `Link ${userName(user)} to an account`,
-    content: <p>Whoever signs in with the account becomes this user, with this user's nodes and access.</p>,
+    content: (
+      <p>
+        Whoever signs in with the account becomes this user, with this user's nodes and access.
+        {user.provider && " To give this user's account to an existing user instead, start from that user's menu."}
+      </p>
+    ),
     submit: 'Preview',
     readFields,
     action,
