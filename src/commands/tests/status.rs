@@ -84,6 +84,18 @@ fn a_check_fails_if_the_key_cannot_see_the_cluster() {
 }
 
 #[test]
+fn a_suspension_of_the_tailnet_is_shown() {
+    let replica = Replica::start(async |socket| {
+        let suspend = |session: &mut Value| session["tailnetState"] = json!("suspended");
+        serve_edited(TestTailnet::new().await, socket, "/api/v1/session", suspend);
+    });
+    for command in ["status", "whoami"] {
+        let text = run(&replica, command).unwrap();
+        assert!(text.contains("the tailnet is suspended"), "{text}");
+    }
+}
+
+#[test]
 fn a_long_silence_of_a_replica_is_shown_in_minutes() {
     let replica = with_report(|report| report["members"][0]["lastContactMs"] = json!(1_224_321));
     let text = run(&replica, "cluster status --wide").unwrap();
