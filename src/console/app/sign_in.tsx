@@ -50,7 +50,8 @@ function Refusal({ error: { status, message } }: { error: ApiError }) {
   const tailnet = tailnetOfPage();
   const isStranger = status === 403 && tailnet;
   // The server's advice is about API keys, which a person with a session has never seen.
-  const hasEnded = status === 401 && ownsKey() && 'Your session has ended. Sign in again, or ask an administrator.';
+  const isAboutKey = status === 401 && message.startsWith('the API key');
+  const hasEnded = isAboutKey && ownsKey() && 'Your session has ended. Sign in again, or ask an administrator.';
   return (
     <>
       <Notice tone="bad">
