@@ -47,7 +47,7 @@ async function expiredNodeAmongAll({ admin }) {
     await admin.answer('Apply to all with these risks');
     assert.match(await admin.page.getByRole('alertdialog').locator('.notice.warn').innerText(), /kiosk3/);
     await admin.answer('Cancel');
-    await admin.see('1 of 3 (kiosk3)');
+    await admin.see('Not changed: kiosk3');
     await admin.confirm('Cancel');
   });
   assert.equal(await expiryOf(admin, 'kiosk2'), null);
