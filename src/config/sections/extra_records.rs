@@ -5,6 +5,8 @@ use std::net::IpAddr;
 use hydrascale_netmap_config::ExtraRecord;
 use hydrascale_state::{ALIAS, EXTRA_RECORDS_MAX, is_service_name};
 use hydrascale_types::tailcfg::{self, DecodeError, DnsRecord};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 use crate::address::{DomainError, parse_domain};
 
@@ -19,6 +21,17 @@ pub struct ExtraRecordsFile {
     pub invalid: Vec<String>,
 }
 
+/// Keys of a record. Unlike the decoder of Tailscale's messages, serde refuses a repeated one.
+#[derive(Deserialize)]
+struct UniqueKeys {
+    #[serde(rename = "name", alias = "Name")]
+    _name: Option<IgnoredAny>,
+    #[serde(rename = "type", alias = "Type")]
+    _type: Option<IgnoredAny>,
+    #[serde(rename = "value", alias = "Value")]
+    _value: Option<IgnoredAny>,
+}
+
 impl ExtraRecordsFile {
     /// Parses a JSON list of records with `name`, `type` and `value`.
     ///
@@ -30,6 +43,7 @@ impl ExtraRecordsFile {
             return Err(ExtraRecordsError::NotAList);
         }
         let listed: Vec<DnsRecord> = tailcfg::decode(text.as_bytes())?;
+        serde_json::from_str::<Vec<Option<UniqueKeys>>>(text).map_err(DecodeError::from)?;
         if listed.len() > EXTRA_RECORDS_MAX {
             return Err(ExtraRecordsError::TooMany(listed.len()));
         }
@@ -129,6 +143,17 @@ mod tests {
             let text =
                 format!(r#"[{{"name": "a.example", "type": "{kind}", "value": "{value}"}}]"#);
             assert_eq!(ExtraRecordsFile::parse(&text).is_ok(), is_valid, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_key_that_a_record_has_twice_is_reported_with_its_line() {
+        for key in ["value", "Value"] {
+            let text = format!(
+                "[{{\"name\": \"a.example\", \"value\": \"100.64.0.1\",\n\"{key}\": \"100.64.0.2\"}}]"
+            );
+            let error = ExtraRecordsFile::parse(&text).unwrap_err().to_string();
+            assert!(error.contains("duplicate field `value` at line 2"), "{error}");
         }
     }
 
