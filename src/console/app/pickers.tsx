@@ -7,7 +7,7 @@ import { canGiveTag } from './machines/owners';
 import './pickers.css';
 import { parseDuration, words } from './text';
 import type { User } from './types';
-import { hasYamlPolicy, readTags } from './users/list';
+import { definesAllTags, readTags } from './users/list';
 
 /** Descriptions of the scopes. */
 const SCOPES = {
@@ -81,7 +81,7 @@ export const scopesField = (scopes: string[]): Field => ({
 
 /** The server accepts a tag that the policy does not define, but no rule can then give its nodes access. */
 function checkTags(chosen: string[]) {
-  const defined = can('policy_file:read') && !isLimited() && !hasYamlPolicy() && readTags().data;
+  const defined = can('policy_file:read') && !isLimited() && !definesAllTags() && readTags().data;
   const tag = defined && chosen.find((one) => !defined.includes(one));
   if (!tag) return false;
   return tag.startsWith('tag:')

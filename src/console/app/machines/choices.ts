@@ -4,7 +4,7 @@ import { ApiError } from '../api';
 import type { Field } from '../form';
 import { type Resource, can, live, read } from '../live';
 import type { ListPolicyVersionsResponse, ListUsersResponse } from '../openapi';
-import { hasYamlPolicy, readTags } from '../users/list';
+import { definesAllTags, readTags } from '../users/list';
 import { userName } from '../users/name';
 import { canGiveTag, canGiveTo } from './owners';
 
@@ -23,9 +23,9 @@ export function readHasPolicy(): Resource<boolean> {
   return { error, data: data && data.versions.length > 0 };
 }
 
-/** Returns a checkbox for each tag, or a text field if the console cannot read the policy. */
+/** Returns a checkbox for each tag, or a text field if the console cannot list the tags. */
 export function readTagFields(current: string[]): Resource<Field[]> {
-  if (!can('policy_file:read') || hasYamlPolicy())
+  if (!can('policy_file:read') || definesAllTags())
     return {
       data: [{ name: 'tags', label: 'Tags', value: current.join(', '), hint: 'For example, tag:web, tag:db.' }],
     };

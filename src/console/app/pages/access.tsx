@@ -7,15 +7,14 @@ import { DialogButton } from '../form';
 import { can, read } from '../live';
 import type { ListAccessRequestsResponse, ListRequestableGroupsResponse } from '../openapi';
 import { Loaded, Page, Section } from '../ui';
-import { inSection } from '../users/groups';
-import { readEntries } from '../users/list';
+import { readPolicyNames } from '../users/list';
 
 export function Access() {
   const [groups, requests] = [read<ListRequestableGroupsResponse>('/v1/access/group'), readRequests()];
   const waiting = requests.data?.requests.filter(needsDecision) ?? [];
-  const names = inSection(readEntries().data ?? [], 'groups')
-    .map((entry) => entry.name)
-    .filter((name) => !groups.data?.groups.some((group) => group.name === name));
+  const names = (readPolicyNames().data?.groups ?? []).filter(
+    (name) => !groups.data?.groups.some((group) => group.name === name),
+  );
   const create = can('policy_file') && (
     <DialogButton icon={Plus} dialog={() => declare(names)}>
       Make a group requestable

@@ -13,7 +13,7 @@ import { type Service, readServices } from '../services/list';
 import { hasCertificates } from '../settings/machines';
 import { Table } from '../table';
 import { Copyable, Empty, Loaded, Page, Search } from '../ui';
-import { hasYamlPolicy, readTags } from '../users/list';
+import { readTags } from '../users/list';
 
 /** Maximum number of rows for which the list shows the hosts: each row needs its own request. */
 const ROWS_WITH_HOSTS_MAX = 25;
@@ -54,7 +54,7 @@ function List() {
       actions={create}
     >
       <Loaded from={readServices()} show={show} />
-      {can('policy_file:read') && !hasYamlPolicy() && <Funnel />}
+      {can('policy_file:read') && <Funnel />}
     </Page>
   );
 }

@@ -12,8 +12,7 @@ import { hasCertificates } from '../settings/machines';
 import { Table } from '../table';
 import { count } from '../text';
 import { Code, Copyable, Empty, Facts, Loaded, Message, Page, Section, Status } from '../ui';
-import { usesOf } from '../users/groups';
-import { readEntries } from '../users/list';
+import { readPolicyNames } from '../users/list';
 import { serviceActions } from './actions';
 import { serveCommand } from './command';
 import { type Host, type Service, readHosts, servicePath } from './list';
@@ -39,9 +38,7 @@ export function Availability({ service }: { service: Service }) {
 export function ServicePage({ service }: { service: Service }) {
   const { name, comment, addrs, ports, tags } = service;
   const domain = readDomain();
-  const uses = (readEntries().data ?? []).filter((entry) =>
-    [name, ...tags, ...addrs].some((selector) => usesOf([entry], selector).length),
-  );
+  const uses = readPolicyNames().data?.services[name] ?? [];
   const facts = {
     State: <Availability service={service} />,
     'DNS name': domain && <Copyable text={`${name.replace('svc:', '')}.${domain}`} />,
@@ -50,7 +47,7 @@ export function ServicePage({ service }: { service: Service }) {
     Tags: tags.length > 0 && chips(tags),
     'Policy references':
       uses.length > 0 &&
-      uses.map(({ line }, index) => [index > 0 && ', ', <a href={link('policy', { line: `${line}` })}>line {line}</a>]),
+      uses.map((line, index) => [index > 0 && ', ', <a href={link('policy', { line: `${line}` })}>line {line}</a>]),
   };
   const actions = (
     <Menu label={`Actions for ${name}`} items={serviceActions(service)}>

@@ -4,24 +4,14 @@ import { chips } from '../keys/tables';
 import { can, isLimited, read } from '../live';
 import { diagnose } from '../machines/diagnosis';
 import { machineName, readMachines } from '../machines/list';
-import type { GetFunnelResponse } from '../openapi';
+import type { GetFunnelResponse, ListPolicyNamesResponse } from '../openapi';
 import { Setting } from '../settings/rows';
 import type { Machine } from '../types';
 import { Loaded, Message, Notice, Section, Status } from '../ui';
-import { type Entry, inSection, propertyOf } from '../users/groups';
-import { readEntries } from '../users/list';
-
-const targetsOf = (entries: Entry[], attribute: string) => [
-  ...new Set(
-    inSection(entries, 'nodeAttrs')
-      .filter((entry) => propertyOf(entry, 'attr').includes(attribute))
-      .flatMap((entry) => propertyOf(entry, 'target')),
-  ),
-];
+import { readPolicyNames } from '../users/list';
 
 export function Funnel() {
-  function show(entries: Entry[]) {
-    const [allowed, tags] = [targetsOf(entries, 'funnel'), targetsOf(entries, 'funnel-ingress')];
+  function show({ funnel: allowed, funnelIngresses: tags }: ListPolicyNamesResponse) {
     const machines = tags.length > 0 ? (readMachines().data ?? []) : [];
     const ingresses = machines.filter((machine) => machine.tags.some((tag) => tags.includes(tag)));
     const none = <span class="quiet">None</span>;
@@ -49,7 +39,7 @@ export function Funnel() {
   return (
     <Section title="Funnel" summary="Publish a port on the internet, even from a node with no public address.">
       {can('devices:core:read') && <FunnelProblems />}
-      <Loaded from={readEntries()} show={show} />
+      <Loaded from={readPolicyNames()} show={show} />
     </Section>
   );
 }

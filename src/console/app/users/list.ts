@@ -1,12 +1,9 @@
 // Users with their activity and groups, and what the pages need from the policy.
 
 import { type Resource, can, isLimited, live, read } from '../live';
-import type { Group, ListGroupsResponse } from '../openapi';
+import type { Group, ListGroupsResponse, ListPolicyNamesResponse } from '../openapi';
 import type { ListUsersResponse as Activities, User as Activity } from '../openapi_v2';
-import { NO_POLICY, readPolicy } from '../policy/draft';
-import { isYaml } from '../policy/hujson';
 import type { User } from '../types';
-import { type Entry, entriesOf, inSection } from './groups';
 
 export interface Person extends User {
   /** Absent until API v2 has answered. */
@@ -17,6 +14,14 @@ export interface Person extends User {
 
 const NO_USERS = { users: [] };
 const NO_GROUPS: Group[] = [];
+const NO_NAMES: ListPolicyNamesResponse = {
+  tags: [],
+  groups: [],
+  funnel: [],
+  funnelIngresses: [],
+  services: {},
+  definesAllTags: false,
+};
 
 /** Returns a function that computes its result again only when an argument changes. */
 function remembered<A extends unknown[], R>(compute: (...values: A) => R) {
@@ -28,7 +33,6 @@ function remembered<A extends unknown[], R>(compute: (...values: A) => R) {
   };
 }
 
-const parsed = remembered(entriesOf);
 const joined = remembered((users: User[], activities: Activity[] | undefined, groups: Group[]) => {
   const byId = new Map(activities?.map((activity) => [activity.id, activity]));
   const names = new Map(users.map((user) => [user.id, [] as string[]]));
@@ -38,28 +42,18 @@ const joined = remembered((users: User[], activities: Activity[] | undefined, gr
 
 export const readUsers = (): Resource<{ users: User[] }> => (can('users:read') ? read('/v1/user') : { data: NO_USERS });
 
-/** Returns no entries if there is no policy, or if the session may not read it. */
-export function readEntries(): Resource<Entry[]> {
-  if (!can('policy_file:read')) return { data: parsed('') };
-  const { data, error } = readPolicy();
-  return { data: data && parsed(data === NO_POLICY ? '' : data.text), error };
-}
+/** Returns no names if the session may not read the policy. */
+export const readPolicyNames = (): Resource<ListPolicyNamesResponse> =>
+  can('policy_file:read') ? read('/v1/policy/names') : { data: NO_NAMES };
 
-/** Returns true if the entries are missing because the policy is in YAML. */
-export const hasYamlPolicy = () => can('policy_file:read') && isYaml(readPolicy().data?.text ?? '');
+/** Returns true if any tag can be used without a definition, as in an old policy in YAML. */
+export const definesAllTags = () => !!readPolicyNames().data?.definesAllTags;
 
 /** Returns the tags that the policy defines, or those to which the session's key is limited. */
 export function readTags(): Resource<string[]> {
   if (isLimited()) return { data: limitedTo('tag:') };
-  const { data, error } = readEntries();
-  return {
-    data:
-      data &&
-      inSection(data, 'tagOwners')
-        .map((entry) => entry.name)
-        .sort(),
-    error,
-  };
+  const { data, error } = readPolicyNames();
+  return { data: data && [...data.tags].sort(), error };
 }
 
 /** Returns the ids and names of the users that a session knows without the right to list them. */
