@@ -1,7 +1,10 @@
 // Access by source and destination. Pure.
 
 import { compareNames } from '../text';
-import type { AccessEntry } from '../types';
+import type { AccessEntry, AccessList } from '../types';
+import { within } from './hosts';
+
+type Listed = Pick<AccessList, 'entries' | 'hosts'>;
 
 export interface Cell {
   src: string;
@@ -13,7 +16,8 @@ export interface Cell {
 const ORDER = ['*', 'autogroup:', 'group:', 'tag:', 'svc:', 'ipset:', ''];
 
 /** Returns each source and each destination once, and the cells by source and destination. */
-export function arrange(entries: AccessEntry[]) {
+export function arrange(list: Listed) {
+  const { entries } = list;
   const cells = new Map<string, Map<string, Cell>>();
   for (const entry of entries) {
     const [src, dst] = [entry.src.selector, entry.dst.selector];
@@ -25,15 +29,25 @@ export function arrange(entries: AccessEntry[]) {
   const rank = (selector: string) => ORDER.findIndex((prefix) => selector.startsWith(prefix));
   const axis = (side: 'src' | 'dst') =>
     [...new Set(entries.map((entry) => entry[side].selector))].sort((a, b) => rank(a) - rank(b) || compareNames(a, b));
-  const destinations = axis('dst');
-  // A rule for `*` also reaches the nodes of the other columns.
-  const columns = destinations.filter((destination) => /^(tag|group):|@|:(member|tagged|self)$/.test(destination));
+  const reached = new Map<number, string[]>();
   for (const [src, row] of cells) {
-    const toAll = row.get('*')?.entries;
-    for (const dst of toAll ? columns : [])
-      row.set(dst, { src, dst, entries: [...(row.get(dst)?.entries ?? []), ...toAll!] });
+    for (const entry of row.get('*')?.entries ?? []) {
+      const { hosts } = entry.dst;
+      if (!reached.has(hosts)) reached.set(hosts, columnsWithin(list, hosts));
+      for (const dst of reached.get(hosts)!)
+        row.set(dst, { src, dst, entries: [...(row.get(dst)?.entries ?? []), entry] });
+    }
   }
-  return { sources: axis('src'), destinations, cells };
+  return { sources: axis('src'), destinations: axis('dst'), cells };
+}
+
+/** Returns the destinations other than `*` that have hosts, all of which are in the set with this index. */
+function columnsWithin({ entries, hosts }: Listed, index: number) {
+  const isInside = hosts.map(within(hosts[index]));
+  const ends = entries.map((entry) => entry.dst);
+  const outside = new Set(['*', ...ends.filter((end) => !isInside[end.hosts]).map((end) => end.selector)]);
+  const used = ends.filter((end) => hosts[end.hosts].nodes.length + hosts[end.hosts].networks.length > 0);
+  return [...new Set(used.map((end) => end.selector))].filter((selector) => !outside.has(selector));
 }
 
 export type Grid = ReturnType<typeof arrange>;

@@ -24,7 +24,7 @@ export function Network() {
   const query = useSettled(`${new URLSearchParams({ ...filters, idle: 'true' })}`);
   const access = read<AccessList>(`/v1/policy/access?${query}`);
   const policy = readPolicy();
-  const grid = useMemo(() => arrange(access.data?.entries ?? []), [access.data]);
+  const grid = useMemo(() => arrange(access.data ?? { entries: [], hosts: [] }), [access.data]);
   const fits = grid.sources.length * grid.destinations.length <= CELLS_MAX;
   const isMatrix = fits && parameter('view') !== 'list';
   const show = (list: AccessList) => (
