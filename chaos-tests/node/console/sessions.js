@@ -192,13 +192,17 @@ async function lockouts({ admin, open }) {
     await owner.click('Select all');
     await owner.click('Suspend');
     await owner.click('Suspend');
-    const buttons = owner.page.getByRole('alertdialog').getByRole('button', { name: /^(Apply|Give up my access)$/ });
-    while ((await buttons.innerText()) === 'Apply') await owner.answer('Apply');
-    assert.deepEqual(
-      (await users()).filter((user) => !user.suspendedBy).map(({ name }) => name),
-      ['olga'],
-    );
+    await owner.see('Give up your own access?');
+    assert.ok((await users()).find(({ name }) => name === 'zoe').suspendedBy === undefined);
     await owner.click('Give up my access');
+    const apply = owner.page.getByRole('alertdialog').getByRole('button', { name: 'Apply', exact: true });
+    const suspended = owner.page.getByText('Your account is suspended');
+    for (;;) {
+      await apply.or(suspended).first().waitFor();
+      if (await suspended.isVisible()) break;
+      await owner.answer('Apply');
+    }
+    assert.ok((await users()).every((user) => user.suspendedBy));
   });
   await owner.see('Your account is suspended');
   await owner.page.close();

@@ -9,7 +9,7 @@ import { redraw } from './redraw';
 /** Requests that do not change a tailnet. */
 const WITHOUT_DRY_RUN = /^\w+ \/v\d\/(cluster\/|certificate\/|oidc\/(test|provider)|webhooks\/.*\/test)/;
 
-/** Questions for the risks that can lock people out of the tailnet. No earlier answer covers them. */
+/** Questions for the risks that can lock people out of the tailnet. Only an answer to such a question covers them. */
 const LOCKOUTS = [
   { code: 'own_access', title: 'Give up your own access?', confirmation: 'Give up my access' },
   { code: 'last_owner', title: 'Leave the tailnet without an owner?', confirmation: 'Remove the last owner' },
@@ -84,10 +84,20 @@ export async function callReviewed<T>(request: string, options: ChangeOptions<T>
   }
 }
 
-/** Asks about the lockout that a request would cause, without sending it. Throws if the user declines. */
-export async function confirmLockout(request: string) {
-  const preview = await dryRun(request).catch(asError);
-  if (lockoutOf(preview)) await ask('', preview, {});
+/** Returns the risks of a request that lock people out. A request whose preview fails has none. */
+export async function lockoutsOf(request: string, options: Options = {}) {
+  const preview = await dryRun(request, options).catch(asError);
+  const risks = preview instanceof ApiError ? [] : preview.effects.risks;
+  return risks.filter((risk) => LOCKOUTS.some(({ code }) => code === risk.code));
+}
+
+/** Asks about the lockouts of requests that have not been sent, if there are any. Throws if the user declines. */
+export async function confirmLockouts(lockouts: Risk[]) {
+  const risks = LOCKOUTS.flatMap(({ code }) => lockouts.find((risk) => risk.code === code) ?? []);
+  const none = { items: [], total: 0 };
+  const sections = { gained: none, lost: none, potential: none, hosts: none, nodes: none, netmaps: none };
+  const effects = { ...sections, risks, incomplete: false, filtered: false };
+  if (risks.length > 0) await ask('', { effects, notes: [], fingerprint: '' }, {});
 }
 
 /** Asks if the change is risky. A preview that fails must not prevent it: it may be an urgent revocation. */
@@ -100,6 +110,7 @@ async function review<T>(request: string, options: ChangeOptions<T>) {
   signal.throwIfAborted();
   // The real request reports a refusal.
   if (preview instanceof ApiError && !isInconclusive(preview)) return undefined;
+  postponeLockout(preview, series);
   if (kindsOf(preview).every((kind) => series?.accepted.has(kind))) return undefined;
   return ask(preview instanceof ApiError ? 'The effects are unknown' : 'Apply this change?', preview, options);
 }
@@ -108,13 +119,18 @@ async function review<T>(request: string, options: ChangeOptions<T>) {
 const kindsOf = (preview: DryRun | ApiError) =>
   preview instanceof ApiError ? ['unknown'] : preview.effects.risks.map((risk) => risk.code);
 
-const lockoutOf = (preview: DryRun | ApiError) => LOCKOUTS.find(({ code }) => kindsOf(preview).includes(code));
+const lockoutOf = (preview: DryRun | ApiError, series?: Series) =>
+  LOCKOUTS.find(({ code }) => kindsOf(preview).includes(code) && !series?.accepted.has(code));
+
+function postponeLockout(preview: DryRun | ApiError, series?: Series) {
+  if (series?.hasMore && kindsOf(preview).includes('own_access')) throw new Postponed();
+}
 
 /** Returns the fingerprint of the effects that the user has confirmed, and throws if the user declines. */
 async function ask<T>(title: string, preview: DryRun<T> | ApiError, { describe, series }: ChangeOptions<T>) {
   const known = preview instanceof ApiError ? undefined : preview;
-  const lockout = lockoutOf(preview);
-  if (lockout?.code === 'own_access' && series?.hasMore) throw new Postponed();
+  const lockout = lockoutOf(preview, series);
+  postponeLockout(preview, series);
   const answer = await new Promise((resolve) => {
     question = {
       title: lockout?.title ?? title,

@@ -24,17 +24,20 @@ async function answering(answer, action) {
 }
 
 /** Suspends the users whose risks are given. The server refuses every request after one with `own_access`. */
-async function suspend(risks, answer) {
+async function suspend(risks, answer, options) {
   const changed = [];
   globalThis.fetch = async (url) => {
     const id = url.split('/').at(-2);
-    if (changed.some((one) => risks[one].includes('own_access'))) return Response.json({}, { status: 403 });
-    if (url.includes('dry-run')) return Response.json(previewOf(risks[id]));
+    if (changed.some((one) => risks[one].includes?.('own_access'))) return Response.json({}, { status: 403 });
+    if (url.includes('dry-run')) return Response.json(previewOf(risks[id].call?.(null, changed) ?? risks[id]));
     changed.push(id);
     return Response.json({});
   };
   const users = Object.keys(risks).map((id) => ({ id, givenName: id }));
-  return { changed, ...(await answering(answer, forEach(users, ({ id }) => [`POST /v1/user/${id}/suspend`])({}))) };
+  return {
+    changed,
+    ...(await answering(answer, forEach(users, ({ id }) => [`POST /v1/user/${id}/suspend`], options)({}))),
+  };
 }
 
 test('accepting one kind of risk for all does not hide another kind', async () => {
@@ -59,22 +62,33 @@ test('the change that locks out the caller is the last one', async () => {
   );
 });
 
-test('a caller who keeps their access still changes the others', async () => {
-  const { changed, error } = await suspend({ me: ['own_access', 'last_owner'], a: [], b: [] }, 'no');
-  assert.deepEqual(changed, ['a', 'b']);
-  assert.match(error.message, /changed: a, b. Not changed: me/);
+test('declining a lockout changes nobody', async () => {
+  for (const code of ['own_access', 'last_owner']) {
+    const { changed, error } = await suspend({ a: [], b: [code], c: [] }, 'no');
+    assert.deepEqual([changed, error.message], [[], 'the change was not applied']);
+  }
 });
 
-test('accepting all never covers the last owner', async () => {
-  const risks = { a: ['bystander'], owner: ['bystander', 'last_owner'], b: ['bystander'] };
-  const { asked } = await suspend(risks, ({ isSeries }) => (isSeries ? 'all' : 'yes'));
+/** Only the second suspension of these two owners has a risk. */
+const OWNERS = { a: ['bystander'], b: (changed) => ['bystander', ...(changed.includes('a') ? ['last_owner'] : [])] };
+const acceptAll = ({ isSeries }) => (isSeries ? 'all' : 'yes');
+const confirmations = ({ asked }) => asked.map(({ confirmation }) => confirmation);
+
+test('the question about all owners together comes first, and once', async () => {
+  const options = { lockouts: [{ code: 'last_owner', text: '' }] };
+  assert.deepEqual((await suspend(OWNERS, 'no', options)).changed, []);
+  const outcome = await suspend(OWNERS, acceptAll, options);
   assert.deepEqual(
-    asked.map(({ confirmation, isSeries }) => [confirmation, isSeries]),
+    [confirmations(outcome), outcome.changed],
     [
-      ['Apply', true],
-      ['Remove the last owner', false],
+      ['Remove the last owner', 'Apply'],
+      ['a', 'b'],
     ],
   );
+});
+
+test('accepting all never covers a last owner who was not foreseen', async () => {
+  assert.deepEqual(confirmations(await suspend(OWNERS, acceptAll)), ['Apply', 'Remove the last owner']);
 });
 
 test('a preview that a dialog has shown still asks about a lockout', async () => {

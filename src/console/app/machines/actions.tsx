@@ -87,7 +87,7 @@ export const remove = (machines: Machine[]) => ({
   action: forEach(
     machines,
     ({ id }, { stolen }) => [stolen ? path`DELETE /v1/node/${id}/stolen` : path`DELETE /v1/node/${id}`],
-    'The thief can still get in',
+    { warningsTitle: 'The thief can still get in' },
   ),
 });
 

@@ -1,9 +1,10 @@
 // One request for each of many machines.
 
 import { ApiError, asError, changeSignal } from '../api';
-import { Postponed, callReviewed } from '../dry_run';
+import { Postponed, callReviewed, confirmLockouts, lockoutsOf } from '../dry_run';
 import { type Values, showWarnings } from '../form';
 import { reload } from '../live';
+import type { Risk } from '../openapi';
 import { count, some } from '../text';
 
 /** Machine, or a user with its name in this form. */
@@ -11,6 +12,15 @@ type Named = { id: string; givenName: string };
 
 /** Method with path, and body. */
 export type Request = [string, object?];
+
+type RequestOf<T> = (machine: T, values: Values) => Request | undefined | Promise<Request | undefined>;
+
+interface BulkOptions {
+  /** Title of a dialog that shows the warnings of the responses. */
+  warningsTitle?: string;
+  /** Lockouts that only the requests together cause, so that no preview of a single one has them. */
+  lockouts?: Risk[];
+}
 
 export const listed = (machines: Named[]) =>
   some(
@@ -23,24 +33,29 @@ export const named = (machines: Named[]) =>
 
 /**
  * Returns an action that sends a request for each machine. If it is repeated, it skips those that are done.
- * A machine without a request needs no change. A request that locks out the caller is sent last.
- * With `warningsTitle`, it then shows the warnings of the responses.
+ * A machine without a request needs no change. It asks about lockouts before the first change, and sends a request
+ * that locks out the caller last.
  */
 export function forEach<T extends Named>(
   machines: T[],
-  request: (machine: T, values: Values) => Request | undefined | Promise<Request | undefined>,
-  warningsTitle?: string,
+  request: RequestOf<T>,
+  { warningsTitle, lockouts = [] }: BulkOptions = {},
 ) {
   const done = new Set<string>();
   const warnings = new Set<string>();
   return async (values: Values) => {
     const failures: [T, ApiError][] = [];
     const signal = changeSignal();
-    const accepted = new Set<string>();
+    const keyOf = (machine: T) => JSON.stringify([machine.id, values]);
+    const remaining = machines.filter((machine) => !done.has(keyOf(machine)));
+    // The question about a single request comes before its change anyway, and has all of its effects.
+    const foreseen = remaining.length > 1 ? [...(await previewLockouts(remaining, request, values)), ...lockouts] : [];
+    await confirmLockouts(foreseen);
+    const accepted = new Set(foreseen.map((risk) => risk.code));
     const queue = [...machines];
     // One at a time, so that each preview includes the earlier changes.
     for (const [index, machine] of queue.entries()) {
-      const key = JSON.stringify([machine.id, values]);
+      const key = keyOf(machine);
       if (done.has(key)) continue;
       // A postponed request is behind the end of the first round, and is not postponed again.
       const series = { accepted, hasMore: index < machines.length && index < queue.length - 1 };
@@ -68,4 +83,16 @@ export function forEach<T extends Named>(
     const scope = machines.length > 1 ? `failed for ${failed.length} of ${machines.length} (${listed(failed)}): ` : '';
     throw new ApiError(scope + first.message, first.status, first.location);
   };
+}
+
+async function previewLockouts<T>(machines: T[], request: RequestOf<T>, values: Values) {
+  const signal = changeSignal();
+  const risks: Risk[] = [];
+  for (const machine of machines) {
+    // The change itself reports a request that cannot be built.
+    const [line, body] = (await (async () => request(machine, values))().catch(() => undefined)) ?? [];
+    if (line) risks.push(...(await lockoutsOf(line, { body })));
+    signal.throwIfAborted();
+  }
+  return risks;
 }

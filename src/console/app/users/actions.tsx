@@ -2,7 +2,7 @@
 
 import { Ban, Link, Mail, Pencil, RotateCcw, ShieldCheck, Trash2, Unlink, UserMinus } from 'lucide-preact';
 import { ApiError, call, path } from '../api';
-import { confirmLockout } from '../dry_run';
+import { confirmLockouts, lockoutsOf } from '../dry_run';
 import { type Values, dialogItem, showWarnings } from '../form';
 import { Entities, canSeeCreators } from '../keys/lineage';
 import { offerTakeOver } from '../keys/take_over';
@@ -122,7 +122,7 @@ function remove(user: Person) {
       const own = nodes.filter((node) => node.user?.id === id);
       if (own.length > number) throw new ApiError('the user has added another node; reopen this dialog');
       // A user with nodes cannot be deleted, even in a dry run. A suspension locks out the same people.
-      if (own.length > 0) await confirmLockout(path`POST /v1/user/${id}/suspend`);
+      if (own.length > 0) await confirmLockouts(await lockoutsOf(path`POST /v1/user/${id}/suspend`));
       await forEach(own, (node) => [path`DELETE /v1/node/${node.id}`])({});
       await changeUser(path`DELETE /v1/user/${id}`);
       if (route().page === 'users' && route().id) location.hash = '#/users';

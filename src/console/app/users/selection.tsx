@@ -9,8 +9,9 @@ import { forEach, listed } from '../machines/bulk';
 import { csvOf } from '../machines/csv';
 import { count } from '../text';
 import { Button } from '../ui';
-import type { Person } from './list';
+import { type Person, readUsers } from './list';
 import { userName } from './name';
+import { includesAllOwners } from './owners';
 import { roleOf, sourceOf, stateOf } from './table';
 
 const COLUMNS = {
@@ -24,6 +25,11 @@ const COLUMNS = {
   Source: sourceOf,
   State: stateOf,
   Created: (user: Person) => user.createdAt,
+};
+
+const NO_OWNER = {
+  code: 'last_owner',
+  text: 'the tailnet loses its last owner, and only an operator can name another one',
 };
 
 export const ExportUsers = ({ users }: { users: Person[] }) => (
@@ -41,6 +47,7 @@ export function SelectionButtons({ users }: { users: Person[] }) {
   function button(label: 'Suspend' | 'Restore', effect: string) {
     const chosen = named.filter((user) => !!user.suspendedBy?.includes('admin') === (label === 'Restore'));
     const includesCaller = label === 'Suspend' && chosen.some((user) => user.id === live.session?.user?.id);
+    const lockouts = label === 'Suspend' && includesAllOwners(chosen, readUsers().data?.users ?? []) ? [NO_OWNER] : [];
     const dialog = () => ({
       title: `${label} ${count(chosen.length, 'user')}`,
       content: (
@@ -49,7 +56,7 @@ export function SelectionButtons({ users }: { users: Person[] }) {
         </p>
       ),
       isDestructive: label === 'Suspend',
-      action: forEach(chosen, ({ id }) => [path`POST /v1/user/${id}/${label.toLowerCase()}`]),
+      action: forEach(chosen, ({ id }) => [path`POST /v1/user/${id}/${label.toLowerCase()}`], { lockouts }),
     });
     return chosen.length > 0 && <DialogButton dialog={dialog}>{label}</DialogButton>;
   }
