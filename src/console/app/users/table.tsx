@@ -7,7 +7,7 @@ import type { User } from '../types';
 import { Chip, Status, Time } from '../ui';
 import { userActions } from './actions';
 import { type Person, groupLink, userLink } from './list';
-import { userName } from './name';
+import { secondName, userName } from './name';
 import './users.css';
 
 /** Number of groups that a row shows. */
@@ -40,8 +40,7 @@ const COLUMNS = {
     key: userName,
     cell: (user: Person) => (
       <>
-        <a href={userLink(user)}>{userName(user)}</a>{' '}
-        <span class="quiet">{user.name !== user.providerId && (user.displayName || user.email)}</span>
+        <a href={userLink(user)}>{userName(user)}</a> <span class="quiet">{secondName(user)}</span>
       </>
     ),
   },
