@@ -99,3 +99,14 @@ export function titleOf(identifier: string) {
   const text = parts.map((part) => (/^[A-Z]{2}/.test(part) ? part : part.toLowerCase())).join(' ');
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
+/** Replaces the times of the API in a text by times in the browser's language and time zone. */
+export const withLocalTimes = (text: string) =>
+  text.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, (time) =>
+    isNaN(Date.parse(time))
+      ? time
+      : new Date(time).toLocaleString(undefined, { dateStyle: 'medium', timeStyle: 'short' }),
+  );
+
+/** Rewords the position in a message about the policy, for a form that does not show the policy. */
+export const withPolicyLine = (message: string) =>
+  message.replace(/^line (\d+), column \d+: (.*)$/s, '$2 (line $1 of the policy)');

@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { actorIn, actorName, distinctActors } from '../app/audit/actor_names';
 import { fieldName, fieldValue } from '../app/audit/fields';
-import { ACTIONS, personOf, sentenceOf } from '../app/audit/sentence';
+import { ACTIONS, actorOf, personOf, sentenceOf } from '../app/audit/sentence';
 import { readableTarget } from '../app/audit/target';
+import { withLocalTimes } from '../app/text';
 import { isUndoable } from '../app/undo/undoable';
 
 const GOLDEN = 'tests/audit_sentences.txt';
@@ -27,7 +29,10 @@ const TARGETS = [
   [/^dns\..*profile/, 'target group:ops'],
   [/^dns\.create/, 'name db.example.org, value 192.0.2.1', ''],
   [/^dns\.delete/, 'name db.example.org'],
-  [/^grace/, '3 users', ''],
+  [/^dns\.update_split/, '{"a.example":["10.0.0.1","10.0.0.2"],"b.example":[]}'],
+  [/^dns\.set$/, 'nameservers ["1.1.1.1"]'],
+  [/^settings\.update/, '{"node.expiry":"0","device_approval":true}'],
+  [/^grace/, '1 users', ''],
   [/^join_token\.revoke/, 'join_token 5'],
   [/^(key|preauthkey)\.create/, 'pre-auth key 0a1b, user 2, reusable', ''],
   [/^key/, 'key k1'],
@@ -81,7 +86,9 @@ test('each action has a proofread sentence, both when it succeeds and when it is
     .sort()
     .map((action) => {
       const [, done, refused = done] = TARGETS.find(([pattern]) => pattern.test(action));
-      return `${action}: ${text(action, done)} / ${text(action, refused, { result: 'refused' })}\n`;
+      const line = `${action}: ${text(action, done)} / ${text(action, refused, { result: 'refused' })}\n`;
+      // A time depends on the language and the time zone of this computer.
+      return line.replace(withLocalTimes('2026-01-01T00:00:00Z'), 'LOCAL TIME');
     });
   if (process.env.UPDATE_GOLDENS) writeFileSync(GOLDEN, lines.join(''));
   assert.equal(lines.join(''), readFileSync(GOLDEN, 'utf8'));
@@ -116,4 +123,47 @@ test('the actor of each sign-in is the person', () => {
   for (const recorded of ['API key 0a1b of user 2 (ann)', 'user 2 (ann)'])
     assert.deepEqual(personOf(recorded), { actor: 'user:2', name: 'ann' });
   assert.equal(personOf('operator: API key 0a1b of user 2 (ann)').actor, 'operator: API key 0a1b of user 2 (ann)');
+});
+
+test('a target shows no JSON, and does not repeat the changes', () => {
+  const split = '{"a.example":["10.0.0.1"],"b.example":null}';
+  assert.equal(text('dns.update_split', split), 'changed split DNS (a.example: 10.0.0.1; b.example: none)');
+  assert.equal(text('dns.update_split', split, { changes: [{}] }), 'changed split DNS');
+  assert.doesNotMatch(text('dns.update_split', '{"a.example":["10.0.0.1"],"b.ex...'), /[{["]/);
+  assert.equal(text('grace.end', '1 users'), 'ended the grace period of 1 user');
+  assert.equal(text('grace.end', '21 users'), 'ended the grace period of 21 users');
+});
+
+test('times, switches and limits of zero are shown in words', () => {
+  for (const [field, value, expected] of [
+    ['node expiry in ms', '0', 'node expiry never'],
+    ['max_lifetime.api_key', '0s', 'max lifetime API key no limit'],
+    ['max_lifetime.api_key', '36h', 'max lifetime API key 1 day 12 hours'],
+    ['authorized', 'false', 'approved no'],
+    ['MagicDNS', 'true', 'MagicDNS on'],
+    ['DNS priority for group:ops', '0', 'DNS priority for group:ops 0'],
+    ['name', 'true', 'name true'],
+    ['attribute custom:a', 'true', 'attribute custom:a true'],
+  ])
+    assert.equal(`${fieldName(field)} ${fieldValue(field, value)}`, expected);
+  for (const [field, value] of [
+    ['expiry', ''],
+    ['request 2 for group:db', 'active until '],
+  ])
+    assert.doesNotMatch(fieldValue(field, `${value}2027-04-08T16:28:54.176Z`), /\dT\d/);
+});
+
+test('an account without a name has no empty parentheses', () => {
+  assert.equal(personOf('user 6 ()').name, 'user 6');
+  assert.deepEqual(actorOf({ actor: 'a|1 ()' }), ['a|1']);
+  const changes = [{ object: 'user 6', field: 'display name', before: 'Ann A', after: '' }];
+  assert.equal(text('user.delete', 'user 6 ()', { changes }), 'deleted the user [Ann A]');
+});
+
+test('the list of actors names each person once, and not by an ID', () => {
+  const ann = { actor: 'user:8', description: 'ann ann@example.com' };
+  const others = ['Ann@Example.com', 'bob@example.com', 'Bob@example.com'].map((actor) => ({ actor, description: '' }));
+  const names = distinctActors([ann, ...others]).map(actorName);
+  assert.deepEqual(names, ['ann ann@example.com, user 8', 'bob@example.com']);
+  assert.deepEqual(names.map(actorIn), ['user:8', 'bob@example.com']);
 });

@@ -2,7 +2,17 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 import { setClock } from '../app/clock';
-import { exactDuration, hasPassed, items, parseDuration, shellWord, shortDuration, size, titleOf } from '../app/text';
+import {
+  exactDuration,
+  hasPassed,
+  items,
+  parseDuration,
+  shellWord,
+  shortDuration,
+  size,
+  titleOf,
+  withPolicyLine,
+} from '../app/text';
 
 test('a tag in a copied command stays one word', () => {
   for (const text of ['tag:web,tag:db', 'tag:a $HOME', `tag:it's "so"`, ''])
@@ -38,4 +48,9 @@ test('sizes and identifiers become words', () => {
 
 test('a name in a list can contain spaces', () => {
   assert.deepEqual(items(' group:Site Reliability@default ,, ann\n'), ['group:Site Reliability@default', 'ann']);
+});
+
+test('a position in the policy follows the message, in words', () => {
+  assert.equal(withPolicyLine('line 4, column 25: group:a owns a tag'), 'group:a owns a tag (line 4 of the policy)');
+  assert.equal(withPolicyLine('no position'), 'no position');
 });

@@ -2,7 +2,7 @@
 
 import { Pencil, Trash2, UserPlus } from 'lucide-preact';
 import { useEffect } from 'preact/hooks';
-import { ApiError, call, path } from '../api';
+import { ApiError, asError, call, path } from '../api';
 import { withEdit } from '../edits';
 import { DialogButton, type Field, type Values, dialogItem, openDialog, showWarnings } from '../form';
 import { chips } from '../keys/tables';
@@ -13,7 +13,7 @@ import { blame, durationIn, userField } from '../pickers';
 import { listField, picked } from '../policy/picker';
 import { parameter, setParameters } from '../route';
 import { Table } from '../table';
-import { shortDuration } from '../text';
+import { shortDuration, withPolicyLine } from '../text';
 import type { User } from '../types';
 import { Chip } from '../ui';
 import { readUsers } from '../users/list';
@@ -120,7 +120,11 @@ function groupFields(old?: Group): Field[] {
   ];
 }
 
-const save = (name: string, body: object) => change(path`PUT /v1/access/group/${name}`, body).catch(blameTime);
+const save = (name: string, body: object) =>
+  change(path`PUT /v1/access/group/${name}`, body).catch((thrown) => {
+    const { message, status, location } = asError(thrown);
+    return blameTime(new ApiError(withPolicyLine(message), status, location));
+  });
 
 /** Returns the dialog that makes one of `names` requestable. */
 export const declare = (names: string[]) => ({

@@ -9,15 +9,18 @@ import { diff } from '../policy/diff';
 import { count, withoutControls } from '../text';
 import type { AuditRecord } from '../types';
 import { Badge, Button, Loaded, Message } from '../ui';
+import { userName } from '../users/name';
 import { fieldName, fieldValue } from './fields';
-import { type Mention, type Part, actorOf, partsOf, sentenceOf } from './sentence';
+import { type Mention, type Part, actorOf, partsOf, sentenceOf, withoutEmptyName } from './sentence';
 
 /** Number of changes that are shown without a click. */
 const CHANGES_SHOWN = 3;
 
 export const Sentence = ({ record }: { record: AuditRecord }) => (
   <>
-    <strong title={record.actor}>{record.actor ? actorOf(record).map(show) : 'An unknown caller'}</strong>{' '}
+    <strong title={withoutEmptyName(record.actor)}>
+      {record.actor ? actorOf(record).map(show) : 'An unknown caller'}
+    </strong>{' '}
     {sentenceOf(record).map(show)} {record.result === 'refused' && <Badge tone="bad">Refused</Badge>}
     {record.count > 1 && <Badge>{record.count} times</Badge>}
   </>
@@ -36,7 +39,8 @@ function lookUp({ kind, id }: Mention): { name?: string; href?: string } {
   if (kind === 'service') return { name: id, href: can('services:read') ? `#/services/${id}` : undefined };
   const users = kind === 'user' && can('users:read') ? read<ListUsersResponse>('/v1/user').data?.users : undefined;
   const machines = kind === 'node' ? readMachines().data : undefined;
-  const name = users?.find((user) => user.id === id)?.name ?? machines?.find((machine) => machine.id === id)?.givenName;
+  const user = users?.find((other) => other.id === id);
+  const name = user ? userName(user) : machines?.find((machine) => machine.id === id)?.givenName;
   return name ? { name, href: `#/${kind === 'node' ? 'nodes' : 'users'}/${id}` } : {};
 }
 
@@ -79,7 +83,7 @@ export function Changes({ record }: { record: AuditRecord }) {
 }
 
 const valueOf = (field: string, value: string) =>
-  field === 'user' ? (lookUp({ kind: 'user', id: value }).name ?? value) : fieldValue(field, value);
+  field === 'user' ? (lookUp({ kind: 'user', id: value }).name ?? `user ${value}`) : fieldValue(field, value);
 
 function PolicyDiff(versions: { before: string; after: string }) {
   const [before, after] = [versions.before, versions.after].map((version) =>

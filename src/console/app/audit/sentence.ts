@@ -73,21 +73,31 @@ export function partsOf(text: string, record?: AuditRecord): Part[] {
   let end = 0;
   for (const match of text.matchAll(MENTION)) {
     const [whole, kind, id, name, service] = match;
-    const named = changes.find((change) => change.object === `${kind} ${id}` && change.field === 'name');
+    const changeOf = (field: string) =>
+      changes.find((change) => change.object === `${kind} ${id}` && change.field === field);
+    const named = changeOf('name');
+    // An account at an identity provider may have no name.
+    const others = name === '' ? ['display name', 'email'].map(changeOf) : [];
+    const names = [named?.before, name, named?.after, ...others.flatMap((other) => [other?.before, other?.after])];
     const mention = { kind: (kind ?? 'service') as Mention['kind'], id: id ?? service };
-    parts.push(text.slice(end, match.index), { ...mention, name: named?.before || name || named?.after || undefined });
+    parts.push(text.slice(end, match.index), { ...mention, name: names.find(Boolean) });
     end = match.index + whole.length;
   }
   return [...parts, text.slice(end)].filter(Boolean);
 }
 
 /** Returns the actor of a record. For the key of a user, that is the user. */
-export const actorOf = ({ actor }: AuditRecord) => partsOf(actor.replace(/^API key \S+ of (?=user )/, ''));
+export const actorOf = ({ actor }: AuditRecord) =>
+  partsOf(withoutEmptyName(actor).replace(/^API key \S+ of (?=user )/, ''));
+
+export const withoutEmptyName = (actor: string) => actor.replace(/ \(\)$/, '');
 
 /** Returns the value that selects the actor as the page shows it, and its name: a user, whatever the key. */
 export function personOf(recorded: string) {
   const [, id, name] = /^(?:API key \S+ of )?user (\d+) \((.*)\)$/s.exec(recorded) ?? [];
-  return id ? { actor: `user:${id}`, name } : { actor: recorded, name: recorded };
+  return id
+    ? { actor: `user:${id}`, name: name || `user ${id}` }
+    : { actor: recorded, name: withoutEmptyName(recorded) };
 }
 
 /** Returns what the actor of a record did, such as "renamed", a node, and further details in parentheses. */

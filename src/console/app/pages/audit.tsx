@@ -2,7 +2,8 @@
 
 import { Download, ScrollText, Undo2, X } from 'lucide-preact';
 import { call } from '../api';
-import { ActorSearch, readActors } from '../audit/actors';
+import { actorName } from '../audit/actor_names';
+import { ActorSearch, readActorName, readActors } from '../audit/actors';
 import { Changes, Sentence } from '../audit/record';
 import { now } from '../clock';
 import { download } from '../download';
@@ -45,7 +46,7 @@ export function Audit() {
   const before = query.get('before') ?? '';
   const actor = useSettled(filters.actor);
   const page = read<AuditPage>(`/v1/audit?${new URLSearchParams({ ...filters, actor, before, limit: PAGE_RECORDS })}`);
-  const actors = readActors().map((found) => found.actor);
+  const actors = readActors().map(actorName);
   const show = ({ records, next }: AuditPage) => (
     <>
       {records.length === 0 && (
@@ -82,7 +83,7 @@ export function Audit() {
       actions={
         <>
           {canUndo() && (
-            <DialogButton icon={Undo2} dialog={() => undoByActor(filters.actor, actors)}>
+            <DialogButton icon={Undo2} dialog={() => undoByActor(readActorName(filters.actor), actors)}>
               Undo changes
             </DialogButton>
           )}

@@ -1,5 +1,6 @@
 // Undoing one audit record, or everything that one actor did since a time.
 
+import { actorIn } from '../audit/actor_names';
 import { personOf } from '../audit/sentence';
 import { now } from '../clock';
 import type { DialogProps } from '../form';
@@ -57,5 +58,5 @@ export const undoByActor = (actor: string, suggestions: string[]): DialogProps =
       hint: 'In your time zone. Changes can be undone for seven days.',
     },
   ],
-  action: async (values) => undoSince(values.actor.trim(), new Date(values.since).toISOString()),
+  action: async (values) => undoSince(actorIn(values.actor), new Date(values.since).toISOString(), values.actor),
 });
