@@ -27,6 +27,8 @@ export interface Field {
   value?: string | boolean;
   hint?: string;
   isOptional?: boolean;
+  /** Value that another field must have for this one to be a part of the form. */
+  shownIf?: { name: string; value: string };
   /** Limits of a number, which is always a whole one. */
   min?: number;
   max?: number;
@@ -66,7 +68,8 @@ let lastId = 0;
 let dialog: (DialogProps & { id: number }) | undefined;
 
 export function Form(props: FormProps & { onDone?: () => void }) {
-  const { fields = [], submit, isDestructive, isEdit, action, preview, onDone, children } = props;
+  const { submit, isDestructive, isEdit, action, preview, onDone, children } = props;
+  const [fields, updateFields] = useShownFields(props.fields ?? []);
   const [failure, setFailure] = useState<{ message: string; at?: string } | undefined>(undefined);
   const [isBusy, setBusy] = useState(false);
   const [shown, setShown] = useState<ComponentChildren>(null);
@@ -101,6 +104,11 @@ export function Form(props: FormProps & { onDone?: () => void }) {
     setShown(problem || isUnchanged ? null : preview(values, edited));
   }
 
+  function onInput() {
+    updateFields(valuesOf(form.current!, fields));
+    showPreview();
+  }
+
   async function onSubmit(event: SubmitEvent) {
     event.preventDefault();
     if (isBusy) return;
@@ -119,7 +127,7 @@ export function Form(props: FormProps & { onDone?: () => void }) {
   }
 
   return (
-    <form ref={form} noValidate onSubmit={onSubmit} onInput={showPreview}>
+    <form ref={form} noValidate onSubmit={onSubmit} onInput={onInput}>
       {fields.map((field) => (
         <Input
           key={field.name}
@@ -142,6 +150,13 @@ export function Form(props: FormProps & { onDone?: () => void }) {
       </div>
     </form>
   );
+}
+
+/** Returns the fields that the form shows, and the function that takes its new values. */
+function useShownFields(all: Field[]) {
+  const [values, setValues] = useState(() => Object.fromEntries(all.map(({ name, value }) => [name, value])));
+  const fields = all.filter(({ shownIf }) => !shownIf || values[shownIf.name] === shownIf.value);
+  return [fields, (next: Values) => all.some((field) => field.shownIf) && setValues(next)] as const;
 }
 
 function valuesOf(form: HTMLFormElement, fields: Field[]): Values {

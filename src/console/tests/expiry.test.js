@@ -19,7 +19,7 @@ test('a key lasts through the chosen date, which must not have passed', () => {
   const [, { expiry }] = expiryRequest(never, 'date', day);
   assert.deepEqual([dayOf(expiry), new Date(expiry).getHours()], [day, 23]);
   assert.throws(() => expiryRequest(soon, 'date', dayOf(inDays(-2))), /has passed/);
-  assert.throws(() => expiryRequest(soon, 'date', ''), /complete date/);
+  assert.throws(() => expiryRequest(soon, 'date', ''), { message: /complete date/, location: 'body.day' });
 });
 
 test('only the current state of a node is a choice that changes nothing', () => {

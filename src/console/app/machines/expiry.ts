@@ -32,8 +32,8 @@ export function expiryChoices(machines: Machine[]) {
 /** Returns the last second of a day in the browser's time zone, and throws unless that is in the future. */
 export function endOfDay(day = '') {
   const end = Date.parse(`${day}T23:59:59`);
-  if (isNaN(end)) throw new ApiError('Enter a complete date.', 400, 'body.expiry');
-  if (end <= now()) throw new ApiError('This date has passed. Enter a later one.', 400, 'body.expiry');
+  if (isNaN(end)) throw new ApiError('Enter a complete date.', 400, 'body.day');
+  if (end <= now()) throw new ApiError('This date has passed. Enter a later one.', 400, 'body.day');
   return end;
 }
 
