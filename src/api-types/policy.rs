@@ -1,5 +1,7 @@
 //! The policy, its earlier versions and its effects.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use hydrascale_explain::connection::Explanation;
 use hydrascale_policy::UnmatchedRule;
 use hydrascale_policy::explain::AccessList;
@@ -52,6 +54,10 @@ pub const EXPLAIN_POLICY: Endpoint<NoBody, ExplainResponse> =
             query("proto", Text, "IP protocol."),
         ])
         .expensive();
+
+pub const LIST_POLICY_NAMES: Endpoint<NoBody, PolicyNames> =
+    Endpoint::v1(Get, "/policy/names", Read(Policy), "policy.names")
+        .openapi("listPolicyNames", "List the tags and groups that the policy defines");
 
 pub const LIST_ACCESS: Endpoint<NoBody, AccessResponse> =
     Endpoint::v1(Get, "/policy/access", Read(Policy), "policy.access")
@@ -186,4 +192,19 @@ pub struct Preview {
     #[serde(rename = "dryRun")]
     pub dry_run: DryRun,
     pub warnings: Vec<String>,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PolicyNames {
+    pub tags: Vec<String>,
+    /// True for a policy in YAML, in which a tag needs no definition.
+    pub defines_all_tags: bool,
+    pub groups: Vec<String>,
+    /// Targets of the attribute `funnel`.
+    pub funnel: BTreeSet<String>,
+    /// Tags with the attribute `funnel-ingress`.
+    pub funnel_ingresses: BTreeSet<String>,
+    /// For each service, the lines that name it, one of its tags or one of its addresses.
+    pub services: BTreeMap<String, BTreeSet<u32>>,
 }

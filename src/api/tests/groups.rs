@@ -116,3 +116,36 @@ async fn a_filter_finds_the_rules_of_a_name_even_without_nodes_on_the_other_side
     let list = tailnet.call("GET", "/policy/access", None).await.1;
     assert_eq!(list["entries"], json!([]));
 }
+
+#[tokio::test]
+async fn the_names_of_a_policy_do_not_depend_on_its_spelling() {
+    let tailnet = TestTailnet::new().await;
+    let names = async || tailnet.ok("GET", "/policy/names", json!({})).await;
+    assert_eq!(names().await["tags"], json!([]));
+    let service = json!({"name": "svc:web", "ports": ["tcp:443"]});
+    let key = local_key(&tailnet, json!([])).await;
+    let (status, _) = call(&tailnet, &key, "PUT /api/v2/tailnet/-/services/svc:web", service).await;
+    assert_eq!(status, 200);
+    let policy = r#"{"TagOwners": {"tag:edge": []}, "Groups": {"group:eng": []},
+        "nodeAttrs": [{"target": [" group:eng "], "attr": ["funnel"]},
+                      {"target": ["tag:edge"], "attr": ["funnel-ingress"]}],
+        "acls": [{"action": "accept", "src": ["group:eng"], "dst": ["svc:web:443"]}]}"#;
+    tailnet.ok("PUT", "/policy", json!({ "policy": policy })).await;
+    let expected = json!({"tags": ["tag:edge"], "definesAllTags": false, "groups": ["group:eng"],
+        "funnel": ["group:eng"], "funnelIngresses": ["tag:edge"], "services": {"svc:web": [4]}});
+    assert_eq!(names().await, expected);
+}
+
+#[tokio::test]
+async fn the_report_tells_apart_two_users_with_one_address() {
+    let tailnet = start().await;
+    let twin = json!({"name": "david", "email": "dave@example.com"});
+    tailnet.ok("PUT", "/policy", json!({"policy": "{\"groups\": {\"group:prod\": []}}"})).await;
+    tailnet.ok("POST", "/user", twin).await;
+    let report = tailnet.ok("GET", "/access/report?destination=db", json!({})).await;
+    let names = report["rows"].as_array().unwrap().iter().map(|row| row["name"].as_str().unwrap());
+    assert_eq!(
+        Vec::from_iter(names.filter(|name| name.contains('@'))),
+        ["dave@example.com (ID 3)", "dave@example.com (ID 4)"]
+    );
+}

@@ -53,6 +53,7 @@ pub(crate) fn routes() -> Routes {
         .serve_raw(endpoints::SET_POLICY, replace)
         .serve(endpoints::CHECK_POLICY, check)
         .serve(endpoints::EXPLAIN_POLICY, explain::explain)
+        .serve(endpoints::LIST_POLICY_NAMES, access::names)
         .serve(endpoints::LIST_ACCESS, access::list)
         .serve(endpoints::PREVIEW_POLICY, access::preview)
         .serve(endpoints::LIST_POLICY_VERSIONS, history)

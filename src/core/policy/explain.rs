@@ -10,6 +10,7 @@ mod endpoint;
 mod evaluator;
 mod finding;
 mod groups;
+mod names;
 mod posture;
 mod question;
 mod reference;
@@ -29,6 +30,7 @@ pub use self::access::{
 pub use self::endpoint::Endpoint;
 pub use self::finding::{Finding, Rulebook};
 pub use self::groups::{Group, Member, MemberSource, groups, provider_groups};
+pub use self::names::{PolicyNames, policy_names};
 pub use self::posture::{FailedCondition, FailedPosture};
 pub use self::question::{Connection, ExplainError, ExplainErrorReason, Part, Question};
 pub use self::reference::{Named, Reference, matching_users, only_user};

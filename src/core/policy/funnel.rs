@@ -45,7 +45,7 @@ impl IngressTags {
     }
 
     pub(super) fn named_in(node_attrs: &[NodeAttr]) -> Self {
-        let entries = node_attrs.iter().filter(|entry| names(entry, FUNNEL_INGRESS));
+        let entries = node_attrs.iter().filter(|entry| entry.has(FUNNEL_INGRESS));
         Self(Arc::new(entries.flat_map(tags).cloned().collect()))
     }
 
@@ -59,8 +59,10 @@ impl IngressTags {
     }
 }
 
-fn names(entry: &NodeAttr, attribute: &str) -> bool {
-    entry.attr.iter().any(|name| name == attribute) || entry.app.contains_key(attribute)
+impl NodeAttr {
+    pub(crate) fn has(&self, attribute: &str) -> bool {
+        self.attr.iter().any(|name| name == attribute) || self.app.contains_key(attribute)
+    }
 }
 
 fn tags(entry: &NodeAttr) -> impl Iterator<Item = &String> {

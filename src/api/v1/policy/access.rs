@@ -1,10 +1,11 @@
-//! Routes `/policy/access` and `/policy/preview`: who can reach whom, and what a draft would change.
+//! Routes that evaluate a policy: its names, who can reach whom, and what a draft would change.
 
 use hydrascale_api_types::NoBody;
-use hydrascale_api_types::policy::{AccessResponse, PolicyRequest, Preview};
+use hydrascale_api_types::policy::{AccessResponse, PolicyNames, PolicyRequest, Preview};
 use hydrascale_cluster::attach_references;
-use hydrascale_policy::explain::{AccessFilter, access};
+use hydrascale_policy::explain::{AccessFilter, access, policy_names};
 use hydrascale_proto::state::v1::SetPolicy;
+use hydrascale_state::rights::{Area, Rights};
 use serde_json::Value;
 
 use super::validate;
@@ -13,6 +14,22 @@ use crate::call::Call;
 use crate::dry_run::Outcome;
 use crate::error::ApiResult;
 use crate::routes::Path;
+
+pub(super) async fn names(call: Call, _: Path<0>, _: NoBody) -> ApiResult<PolicyNames> {
+    let input = call.netmap_input().await?;
+    let mut names = run_blocking(move || policy_names(&input.engine, &input.state)).await?;
+    if !call.caller().rights().covers(Rights::read(Area::Services)) {
+        names.services.clear();
+    }
+    Ok(PolicyNames {
+        tags: names.tags,
+        defines_all_tags: names.defines_all_tags,
+        groups: names.groups,
+        funnel: names.funnel,
+        funnel_ingresses: names.funnel_ingresses,
+        services: names.services,
+    })
+}
 
 pub(super) async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<AccessResponse> {
     let params = call.params()?;

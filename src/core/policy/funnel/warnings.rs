@@ -2,7 +2,7 @@
 
 use hydrascale_syntax::PolicyError;
 
-use super::{FUNNEL, FUNNEL_INGRESS, FunnelPorts, IngressTags, names};
+use super::{FUNNEL, FUNNEL_INGRESS, FunnelPorts, IngressTags};
 use crate::document::{Document, Text};
 use crate::selector::Selector;
 
@@ -20,7 +20,7 @@ pub(crate) fn funnel_warnings(document: &Document) -> Vec<PolicyError> {
                 warn(*at, format!("{name:?} allows no port: {advice}"));
             }
         }
-        let is_ingress = names(entry, FUNNEL_INGRESS);
+        let is_ingress = entry.has(FUNNEL_INGRESS);
         for target in entry.target.iter().filter(|_| is_ingress) {
             if !matches!(target.selector, Selector::Tag(_)) {
                 let text = &target.text;

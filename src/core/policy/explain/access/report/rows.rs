@@ -131,6 +131,15 @@ impl<'a> Rows<'a> {
     }
 
     pub(super) fn finish(mut self) -> Vec<ReportRow> {
+        let mut ids: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for row in self.list.iter().filter(|row| row.kind == HolderKind::User) {
+            ids.entry(row.name.clone()).or_default().insert(row.id.clone());
+        }
+        for row in self.list.iter_mut().filter(|row| row.kind == HolderKind::User) {
+            if ids.get(&row.name).is_some_and(|same| same.len() > 1) {
+                row.name = format!("{} (ID {})", row.name, row.id);
+            }
+        }
         self.list.sort_by_cached_key(|row| (row.kind, row.name.clone()));
         self.list
     }
