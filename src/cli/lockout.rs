@@ -1,11 +1,17 @@
 //! Changes that take away the access of their own caller, or of the last owner.
 
 use anyhow::bail;
+use hydrascale_api_types::UserJson;
 use hydrascale_api_types::dry_run::DryRun;
+use hydrascale_api_types::users::LIST_USERS;
 
-use crate::client::ApiClient;
+use crate::client::{ApiClient, ClientError};
+use crate::commands::nodes::if_allowed;
 use crate::context::Context;
 use crate::targets::{Target, distinct};
+
+/// Answer that accepts a lockout. A habitual `y` is not enough.
+pub(crate) const LOCKOUT_ANSWER: &str = "confirm";
 
 const OWN_ACCESS: &str = "own_access";
 const LAST_OWNER: &str = "last_owner";
@@ -22,6 +28,30 @@ pub(crate) fn warning(dry_run: &DryRun) -> Option<&'static str> {
         [false, true] => Some("This takes away your own access."),
         [false, false] => None,
     }
+}
+
+/// Asks before the first change if several users together include all owners.
+pub(crate) async fn confirm_owners(
+    targets: &[UserJson],
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
+    let is_owner =
+        |user: &&UserJson| user.role.as_deref() == Some("owner") && user.suspended_by.is_empty();
+    let asks = context.shows_preview() && !context.is_dry_run();
+    if !asks || targets.len() < 2 || !targets.iter().any(|user| is_owner(&user)) {
+        return Ok(());
+    }
+    let Some(all) = if_allowed(context.api()?, LIST_USERS.call([])).await? else { return Ok(()) };
+    let mut owners = all.users.iter().filter(is_owner);
+    if owners.any(|owner| targets.iter().all(|target| target.id != owner.id)) {
+        return Ok(());
+    }
+    let question =
+        format!("This command removes the last owner. Type \"{LOCKOUT_ANSWER}\" to continue:");
+    if !context.out.ask(&question)?.eq_ignore_ascii_case(LOCKOUT_ANSWER) {
+        return Err(ClientError::Declined("Nothing was changed".to_owned()).into());
+    }
+    Ok(())
 }
 
 /// Moves the target that locks out the caller to the end, so that the command reaches all others.

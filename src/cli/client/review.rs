@@ -11,14 +11,13 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
 use super::{ApiClient, ApiRequest, ApiResponse, ClientError, Enforcers};
+use crate::lockout::LOCKOUT_ANSWER;
 use crate::suggestions::TargetFlags;
 use crate::{Output, effects, lockout};
 
 /// Time that `--dry-run` gets in addition to `cli.timeout`: a replica's own limit for a request.
 const DRY_RUN_TIME: Duration = Duration::from_secs(30);
 
-/// Answer that accepts a lockout. A habitual `y` is not enough.
-const LOCKOUT_ANSWER: &str = "confirm";
 const DECLINED: &str = "Nothing was changed";
 
 /// What the client does with a write.

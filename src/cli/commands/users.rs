@@ -9,19 +9,17 @@ mod show;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
-use hydrascale_api_types::nodes::LIST_NODES;
 use hydrascale_api_types::users::{
     DELETE_USER, LIST_USERS, RENAME_USER, RESTORE_USER, SET_USER_ROLE, SUSPEND_USER, UserResponse,
 };
 use hydrascale_api_types::{Endpoint, NoBody, UserJson};
 
 use super::credentials::TakeOverArgs;
-use super::nodes::if_allowed;
 use super::undo::{RestoreArgs, deleted};
 use crate::args::Spelling;
 use crate::client::{ApiClient, ClientError};
 use crate::context::Context;
-use crate::lockout::caller_last;
+use crate::lockout::{caller_last, confirm_owners};
 use crate::table::{Table, or_empty};
 use crate::targets::{Target, for_each};
 
@@ -176,8 +174,9 @@ pub async fn run(
         UsersCommand::Delete(args) => {
             let users = args.find(context.api()?).await?;
             if users.len() > 1 {
-                check_no_nodes(context.api()?, &users).await?;
+                check_deletions(context.api()?, &users).await?;
             }
+            confirm_owners(&users, context).await?;
             let users = caller_last(users, context, async |api, user| {
                 Ok(api.preview(DELETE_USER.call([&user.id])).await?)
             })
@@ -212,6 +211,9 @@ async fn set_suspended(
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     let users = args.find(context.api()?).await?;
+    if endpoint.route.action == SUSPEND_USER.route.action {
+        confirm_owners(&users, context).await?;
+    }
     let users = caller_last(users, context, async |api, user| {
         Ok(api.preview(endpoint.call([&user.id])).await?)
     })
@@ -269,22 +271,22 @@ async fn rename(args: RenameArgs, context: &mut Context<'_, '_>) -> anyhow::Resu
     context.out.result(&sentence, &renamed.user)
 }
 
-/// Fails if one of the users owns a node, so that the command does not stop halfway.
-async fn check_no_nodes(api: &ApiClient, users: &[UserJson]) -> anyhow::Result<()> {
-    let listed = if_allowed(api, LIST_NODES.call([])).await?;
-    for node in listed.into_iter().flat_map(|response| response.nodes) {
-        if let Some(owner) = &node.user
-            && node.tags.is_empty()
-            && users.iter().any(|user| user.id == owner.id)
-        {
-            bail!(
-                "no users were deleted, because {} owns node {}: {OWNS_NODES_REMEDY}",
-                label(owner),
-                node.given_name
-            );
+/// Fails if the replica refuses one of the deletions, so that the command does not stop halfway.
+async fn check_deletions(api: &ApiClient, users: &[UserJson]) -> anyhow::Result<()> {
+    for user in users {
+        if let Err(ClientError::Refused(reason)) = api.preview(DELETE_USER.call([&user.id])).await {
+            bail!("no users were deleted, because of {}: {}", label(user), with_remedy(reason));
         }
     }
     Ok(())
+}
+
+fn with_remedy(reason: String) -> String {
+    if reason.contains("user not empty") {
+        format!("{reason}; {OWNS_NODES_REMEDY}")
+    } else {
+        reason
+    }
 }
 
 async fn delete(user: &UserJson, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
@@ -303,9 +305,7 @@ async fn delete(user: &UserJson, context: &mut Context<'_, '_>) -> anyhow::Resul
         return Ok(());
     }
     let answer = match context.api()?.call(DELETE_USER.call([&user.id])).await {
-        Err(ClientError::Refused(reason)) if reason.contains("user not empty") => {
-            bail!("{reason}; {OWNS_NODES_REMEDY}")
-        }
+        Err(ClientError::Refused(reason)) => Err(ClientError::Refused(with_remedy(reason)))?,
         result => result?,
     };
     context.warn(&answer.warnings);
@@ -316,7 +316,8 @@ async fn delete(user: &UserJson, context: &mut Context<'_, '_>) -> anyhow::Resul
 
 /// Returns the user's name. A user from an identity provider may only have an email address or ID.
 pub(super) fn label(user: &UserJson) -> String {
-    let name = [&user.name, &user.email].into_iter().find(|text| !text.is_empty());
+    let name =
+        [&user.name, &user.email, &user.display_name].into_iter().find(|text| !text.is_empty());
     name.cloned().unwrap_or_else(|| user.id.to_string())
 }
 

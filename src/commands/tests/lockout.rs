@@ -63,13 +63,22 @@ fn nothing_changes_if_two_targets_would_each_lock_out_the_caller() {
 }
 
 #[test]
+fn no_user_is_deleted_if_a_later_deletion_would_be_refused() {
+    let server = Runtime::new().unwrap();
+    let [ann, carol] = server.block_on(start());
+    let (code, _, err) = call(&ann, "hydrascale users delete bob ann --yes", "");
+    assert!(code == 1 && err.contains("no users were deleted, because of ann"), "{err}");
+    assert!(call(&carol, "hydrascale users list", "").1.contains("bob"));
+}
+
+#[test]
 fn removing_the_last_owner_needs_a_typed_word_and_only_one_answer() {
     let replica = Replica::start(async |socket| serve(office().await, socket));
     run(&replica, "users role set frank owner").unwrap();
     run(&replica, "users create zoe").unwrap();
     for (line, answer, result) in [
         ("users role set frank member", "y", "Nothing was changed"),
-        ("users suspend zoe frank", "n", "Skipped target 2 of 2 (frank)"),
+        ("users suspend zoe frank", "n", "Nothing was changed"),
         ("users delete frank", "y", "User not destroyed"),
         ("users delete frank", "confirm", "Deleted user frank"),
     ] {

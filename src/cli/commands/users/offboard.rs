@@ -11,7 +11,7 @@ use crate::client::ApiClient;
 use crate::commands::credentials::{TakeOverArgs, section, table};
 use crate::commands::nodes;
 use crate::context::Context;
-use crate::lockout::caller_last;
+use crate::lockout::{caller_last, confirm_owners};
 use crate::table::TableStyle;
 use crate::targets::for_each;
 
@@ -40,6 +40,7 @@ pub(super) async fn run(args: OffboardArgs, context: &mut Context<'_, '_>) -> an
     let mut users = args.users.find(context.api()?).await?;
     let body = request(context.api()?, &args).await?;
     if !only_lists(&body) {
+        confirm_owners(&users, context).await?;
         users = caller_last(users, context, async |api, user| {
             Ok(api.dry_run(&OFFBOARD_USER.call([&user.id]), &body).await?)
         })

@@ -19,6 +19,7 @@ pub(super) async fn run(user: &UserJson, context: &mut Context<'_, '_>) -> anyho
     section.add("Suspended by", &user.suspended_by);
     section.add("Reason", &user.suspension_reason);
     section.add("Provider account", [&user.provider_id]);
+    section.add("Pending link to", [&user.awaited_issuer]);
     section.add("Created", [time::shown(user.created_at)]);
     let api = context.api()?;
     match groups::fetch(api).await {
