@@ -66,6 +66,9 @@ pub struct SessionResponse {
     /// Name of the tailnet, unless it is the first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tailnet: Option<String>,
+    /// Domain below which MagicDNS names the nodes.
+    #[serde(default)]
+    pub base_domain: String,
     /// `suspended` or `deleted`; absent for a tailnet that is active.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tailnet_state: Option<String>,

@@ -143,7 +143,7 @@ pub(super) fn check_permission(caller: &Caller, route: &Route) -> Result<(), Api
         }
         ReadOwn(Some(_)) | WriteOwn(Some(_)) | Any | Read(_) | Write(_) | Operate(_) | ReadKeys
         | WriteKeys | WriteClients | Undo => {
-            caller.require(route.permission.rights_for(caller.rights()), route.action)
+            caller.require(route.permission.rights_for(caller.rights()), "this request")
         }
     }
 }

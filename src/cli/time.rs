@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
+pub(super) use hydrascale_api_types::readable::format_time as format;
 use hydrascale_net::clock::now;
 pub(super) use hydrascale_types::format_duration as duration;
 use hydrascale_types::{DurationError, Timestamp, parse_go_duration, parse_prometheus_duration};
 use jiff::tz::TimeZone;
-use time::OffsetDateTime;
 
 use crate::table::Cell;
 
@@ -163,15 +163,6 @@ pub(super) fn expiry(at: Option<Timestamp>, absent: &str) -> Cell {
 /// Creates a cell for an expiry time: green if it is in the future, red if it has passed.
 pub(super) fn expiry_cell(at: Timestamp) -> Cell {
     Cell::status(format(at), at > now())
-}
-
-/// Formats a time as `2006-01-02 15:04:05 UTC`.
-pub(super) fn format(at: Timestamp) -> String {
-    let seconds = at.unix_ms().div_euclid(1000);
-    let Ok(time) = OffsetDateTime::from_unix_timestamp(seconds) else {
-        return at.to_string();
-    };
-    format!("{} {:02}:{:02}:{:02}{ZONE}", time.date(), time.hour(), time.minute(), time.second())
 }
 
 /// Returns true if `text` is a time as tables print it.

@@ -138,7 +138,7 @@ fn describe_kept_approvals(before: &mut Sandbox, after: &mut Sandbox) -> Option<
     (!kept.is_empty()).then(|| {
         format!(
             "routes that an earlier policy approved automatically stay approved: {}; to withdraw \
-             them, use `policy rollback` or `nodes approve-routes`",
+             them, roll back the policy, or change the routes of the nodes",
             kept.join(", ")
         )
     })

@@ -34,6 +34,11 @@ impl Summary<'_> {
                 return Some(format!("{subject} is deleted"));
             }
         }
+        if let Some(id) = id_after("tailnet ") {
+            let mut entries =
+                self.states.iter().flat_map(|state| state.additional_tailnets().iter());
+            subject = format!("tailnet {}", entries.find(|entry| entry.id == id)?.name);
+        }
         let [old, new] = change.values(|id| self.user_name(UserId(id)));
         let values = if before.is_empty() { new } else { format!("{old} -> {new}") };
         Some(format!("{subject}, {}: {values}", change.label()))
@@ -42,7 +47,9 @@ impl Summary<'_> {
     fn user_name(&self, id: UserId) -> String {
         let is_known = self.reads(Area::Users) || self.reader.person() == Some(id);
         let users = self.states.iter().filter_map(|state| state.user(id)).filter(|_| is_known);
-        let name = users.flat_map(|user| [&user.name, &user.email]).find(|name| !name.is_empty());
+        let name = users
+            .flat_map(|user| [&user.name, &user.email, &user.display_name])
+            .find(|name| !name.is_empty());
         name.map_or_else(|| id.to_string(), String::clone)
     }
 

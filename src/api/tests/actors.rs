@@ -27,7 +27,7 @@ async fn start() -> TestTailnet {
         tailnet.node(name, name, &[]).await;
     }
     let event = AuditEvent {
-        actor: "ann@example.org".to_owned(),
+        actor: "Ann@example.org".to_owned(),
         source: None,
         action: "sso.sign_in".to_owned(),
         target: String::new(),

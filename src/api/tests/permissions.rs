@@ -140,7 +140,7 @@ async fn changes_and_refusals_are_listed_in_pages_without_secrets() {
         let lines = page["records"].as_array().unwrap().iter().map(line);
         json!([lines.collect::<Vec<_>>(), page["next"]])
     };
-    let refused = "apikey.delete||refused|apikey.delete needs the permission api_access_tokens, \
+    let refused = "apikey.delete||refused|this request needs the permission api_access_tokens, \
                    but your role is auditor; ask a user with one of these roles: owner, admin, \
                    network-admin, it-admin";
     assert_eq!(list("limit=2").await, json!([[refused, "join_token.create||requested|"], "3"]));

@@ -126,7 +126,9 @@ impl Actor {
                 }),
             Self::Person { id, accounts, .. } => match user_of(recorded) {
                 Some(user) => user == *id,
-                None => accounts.iter().any(|account| Some(&**account) == account_in(recorded)),
+                None => account_in(recorded).is_some_and(|named| {
+                    accounts.iter().any(|account| comparable(account) == comparable(named))
+                }),
             },
         }
     }
@@ -200,6 +202,11 @@ pub(super) fn accounts_of(user: &User) -> impl Iterator<Item = &str> {
 pub(super) fn account_in(actor: &str) -> Option<&str> {
     let bare = || actor.contains(|c: char| c == '@' || c.is_ascii_digit()).then_some(actor);
     actor.split_once(" (").map(|(subject, _)| subject).or_else(bare)
+}
+
+/// Providers send an email address in varying case, but never a subject.
+pub(super) fn comparable(account: &str) -> String {
+    if account.contains('@') { account.to_ascii_lowercase() } else { account.to_owned() }
 }
 
 /// Returns true if an actor is an API key that was created as such, and not by a sign-in.

@@ -92,8 +92,8 @@ async fn revoke_stolen(
 fn provider_warning(state: &State, entity: &Entity) -> Option<String> {
     state.may_have_set_provider(entity).then(|| {
         format!(
-            "{entity} may have set the identity provider, which stays in effect: check `oidc show` \
-             and the owners in `users list`, and replace the client secret with `oidc set`"
+            "{entity} may have set the identity provider, which stays in effect: check the \
+             settings of single sign-on and who the owners are, and replace the client secret"
         )
     })
 }

@@ -156,7 +156,7 @@ mod tests {
         tailnet.call("DELETE", "/node/1", None).await;
         let (_, status) = tailnet.call("GET", "/cluster/status", None).await;
         let warnings = status["warnings"].to_string();
-        assert!(warnings.contains("`dns delete git.example web`"), "{status}");
+        assert!(warnings.contains("or delete the record"), "{status}");
         assert!(!warnings.contains("svc:git"), "{warnings}");
     }
 
@@ -190,7 +190,7 @@ mod tests {
         let tailnet = TestTailnet::new().await;
         let record = json!({"name": "wiki.example", "value": "10.0.0.1"});
         let added = tailnet.ok("POST", "/dns/record", record).await;
-        assert!(added["warnings"].to_string().contains("override_local_dns"), "{added}");
+        assert!(added["warnings"].to_string().contains("override local DNS"), "{added}");
         let (_, status) = tailnet.call("GET", "/cluster/status", None).await;
         assert!(status["notices"].to_string().contains("wiki.example"), "{status}");
     }

@@ -229,7 +229,7 @@ impl Planner<'_> {
             ),
         };
         match user.is_suspended() && !user.is_signed_out() {
-            true => format!("{effect}; stays suspended until `users restore`"),
+            true => format!("{effect}; stays suspended until an administrator lifts that"),
             false => effect,
         }
     }

@@ -58,6 +58,7 @@ async fn get(call: Call, _: Path<0>, _: NoBody) -> ApiResult<SessionResponse> {
         time: call.now(),
         permissions: caller.rights().without(without_effect).scopes(),
         tailnet: state.entry().map(|entry| entry.name.clone()),
+        base_domain: call.streams().config().dns.base_domain.clone(),
         tailnet_state: inactivity(&state).map(str::to_owned),
         sees_tailnets: call.is_operator()
             || lists_tailnets && !state.additional_tailnets().is_empty(),

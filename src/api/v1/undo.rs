@@ -53,8 +53,16 @@ async fn revert(
     let state = call.state();
     let caller = call.caller_for_plans(&state).await;
     let planner = call.clone();
-    let plan =
-        run_blocking(move || Plan::new(&planner, &caller, &state, select(&state)?)).await??;
+    let prepare = move || {
+        let selection = select(&state)?;
+        ApiResult::Ok((selection.is_of_actor, Plan::new(&planner, &caller, &state, selection)?))
+    };
+    let (is_of_actor, plan) = run_blocking(prepare).await??;
+    // Nobody can know in advance whether they may undo an actor's changes, so the preview lists them.
+    let lists_all = call.is_dry_run() && skip_conflicts && is_of_actor;
+    if lists_all && plan.commands.is_empty() && plan.lacks_rights {
+        return Ok(plan.response);
+    }
     check(&plan, skip_conflicts)
         .map_err(|error| error.audit_conflict().with_audit_target(&plan.target))?;
     call.set_target(plan.target);

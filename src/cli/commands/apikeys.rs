@@ -7,8 +7,11 @@ use hydrascale_api_types::apikeys::{
     CREATE_API_KEY, CREATE_SIGN_IN_LINK, CreateRequest, DELETE_API_KEY, EXPIRE_API_KEY,
     ExpireRequest, LIST_API_KEYS,
 };
+use hydrascale_api_types::users::LIST_USERS;
 use hydrascale_api_types::{ApiKeyJson, IdText};
 
+use super::nodes::if_allowed;
+use super::users::label;
 use crate::client::ApiClient;
 use crate::context::Context;
 use crate::lockout::caller_last;
@@ -183,6 +186,14 @@ async fn list(names: &[String], context: &mut Context<'_, '_>) -> anyhow::Result
         ["ID", "Prefix", "Expiration", "Created", "Last used", "Scopes", "User", "Description"];
     let mut table = Table::new(&header[..columns]);
     table.wide_only(&["Created"]);
+    let users = match keys.iter().any(|key| key.user_id.is_some()) {
+        true => if_allowed(context.api()?, LIST_USERS.call([])).await?.map(|list| list.users),
+        false => None,
+    };
+    let user_name = |id: &String| {
+        let user = users.iter().flatten().find(|user| user.id.to_string() == *id);
+        user.map_or_else(|| id.clone(), label)
+    };
     for key in &keys {
         let cells = [
             key.id.to_string().into(),
@@ -191,7 +202,7 @@ async fn list(names: &[String], context: &mut Context<'_, '_>) -> anyhow::Result
             time::shown(key.created_at).into(),
             time::shown(key.last_seen).into(),
             scopes(key).into(),
-            key.user_id.as_deref().unwrap_or_default().into(),
+            key.user_id.as_ref().map(user_name).unwrap_or_default().into(),
             key.description.as_str().into(),
         ];
         table.row(cells.into_iter().take(columns));

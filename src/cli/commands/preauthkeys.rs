@@ -167,6 +167,9 @@ async fn create(mut args: CreateArgs, context: &mut Context<'_, '_>) -> anyhow::
             if key.reusable { "any number of nodes" } else { "one node" },
         ));
     }
+    if key.user.as_ref().is_some_and(|user| !user.suspended_by.is_empty()) {
+        context.warn(&["the key registers no node while its user is suspended".to_owned()]);
+    }
     context.out.result(&key.key, &key)
 }
 

@@ -64,7 +64,7 @@ impl DnsSettings {
         Some(format!(
             "the DNS record {name} does not resolve on clients that ask the tailnet only for its \
              own domains, as with systemd-resolved; use a name below the base domain with MagicDNS, \
-             add a split DNS nameserver for its domain, or turn on dns.override_local_dns with a \
+             add a split DNS nameserver for its domain, or override local DNS with a \
              global nameserver"
         ))
     }

@@ -16,7 +16,7 @@ const NAMED_AREAS: [Area; 3] = [Area::Users, Area::Devices, Area::Services];
 
 pub(super) async fn get(call: Call, _: Path<0>, _: NoBody) -> ApiResult<ReportResponse> {
     for area in NAMED_AREAS {
-        call.caller().require(Rights::read(area), "access.report")?;
+        call.caller().require(Rights::read(area), "an access report")?;
     }
     let params = call.params()?;
     let [destination, user, group, proto] =

@@ -11,7 +11,7 @@ use crate::blocking::run_blocking;
 use crate::call::Call;
 use crate::error::ApiResult;
 use crate::routes::Path;
-use crate::v1::actor::{account_in, accounts_of, user_of};
+use crate::v1::actor::{account_in, accounts_of, comparable, user_of};
 
 /// Maximum number of actors in a response; a search finds the others.
 const ACTORS_MAX: usize = 200;
@@ -32,13 +32,17 @@ pub(super) async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<ActorsR
 
 fn all(state: &State) -> impl Iterator<Item = AuditActor> {
     let by_account = BTreeMap::from_iter(
-        state.users().flat_map(|user| accounts_of(user).map(|account| (account, user.id.0))),
+        state
+            .users()
+            .flat_map(|user| accounts_of(user).map(|account| (comparable(account), user.id.0))),
     );
     let mut people = BTreeMap::new();
     let mut others = BTreeSet::new();
     for entry in state.audit_log().after(0).filter_map(|row| row.entry.as_ref()) {
         let actor = entry.actor.as_str();
-        if let Some(id) = user_of(actor).or_else(|| by_account.get(account_in(actor)?).copied()) {
+        if let Some(id) =
+            user_of(actor).or_else(|| by_account.get(&comparable(account_in(actor)?)).copied())
+        {
             people.insert(id, actor);
         } else if !actor.is_empty() {
             others.insert(actor);

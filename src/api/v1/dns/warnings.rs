@@ -57,7 +57,7 @@ pub(super) fn profile_warning(
         ("there is no such group", "add it to groups in the policy")
     };
     let problem = format!("the DNS profile of {target} has no effect, because {cause}");
-    let remedy = format!("{advice}, or run `dns profiles delete {target}`");
+    let remedy = format!("{advice}, or delete the profile");
     Some(
         Finding::new(FindingCode::DnsProfileUnused, format!("DNS profile {target}"), problem)
             .with_remedy(remedy),
@@ -69,7 +69,7 @@ pub(super) fn alias_warning(state: &State, record: &DnsRecord) -> Option<Finding
     let DnsRecord { name, value, .. } =
         Some(record).filter(|candidate| candidate.r#type == ALIAS)?;
     let (place, removal) = match state.added_dns_records().contains(record) {
-        true => ("", format!("run `dns delete {name} {value}`")),
+        true => ("", "delete the record".to_owned()),
         false => (" in the configured records", "change the record".to_owned()),
     };
     let (symptom, remedy) = match state.alias_target(value) {
@@ -88,7 +88,7 @@ pub(super) fn alias_warning(state: &State, record: &DnsRecord) -> Option<Finding
         ),
         None => (
             format!("does not resolve, because no node is called {value}"),
-            format!("run `nodes rename -i ID {value}`, or {removal}"),
+            format!("give a node this name, or {removal}"),
         ),
     };
     let problem = format!("the DNS alias {name}{place} {symptom}");

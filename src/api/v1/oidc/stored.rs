@@ -191,12 +191,12 @@ fn check_admission(config: &ProviderConfig, allow_all: bool) -> ApiResult<()> {
     let alternative = match config.audience() {
         Audience::Listed => return Ok(()),
         Audience::AllAccounts if allow_all => return Ok(()),
-        Audience::AllAccounts => ", or allow all accounts (--allow-all)",
+        Audience::AllAccounts => ", or allow all accounts",
         Audience::Anyone => "",
     };
     Err(ApiError::bad_request(format!(
-        "anyone with an account at {issuer} could join: specify the allowed domains \
-         (--allowed-domain), groups or users{alternative}"
+        "anyone with an account at {issuer} could join: specify the allowed domains, groups or \
+         users{alternative}"
     )))
 }
 

@@ -120,7 +120,7 @@ fn select_deletions(
             target = format!("{kind} {id} ({name})");
         }
     }
-    Ok(Selection { changes, permanent: Vec::new(), target, is_repeated: false })
+    Ok(Selection { changes, permanent: Vec::new(), target, is_repeated: false, is_of_actor: false })
 }
 
 /// Describes a node whose owner may be deleted.

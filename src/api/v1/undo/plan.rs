@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use hydrascale_api_types::readable::format_times;
 use hydrascale_api_types::undo::{KeptChange, RestoredNode, UndoResponse};
 use hydrascale_cluster::reverted_routes;
 use hydrascale_config::PolicyMode;
@@ -45,12 +46,15 @@ impl Plan {
             plan.conflicts.iter().any(|conflict| conflict.refusal.code() == RefusalCode::Forbidden);
         let kept = |mut obstacle: Obstacle| {
             call.add_names(&mut obstacle.refusal, state);
-            KeptChange { subject: obstacle.subject, reason: obstacle.refusal.message }
+            KeptChange {
+                subject: obstacle.subject,
+                reason: format_times(&obstacle.refusal.message),
+            }
         };
         conflicts.extend(plan.conflicts.into_iter().map(kept));
         let response = UndoResponse {
             nodes: describe_nodes(&plan.state, &plan.nodes, call.now()),
-            reverted: plan.reverted,
+            reverted: plan.reverted.iter().map(|change| format_times(change)).collect(),
             conflicts,
             permanent: plan.permanent.into_iter().map(kept).chain(selection.permanent).collect(),
         };
@@ -112,9 +116,7 @@ fn policy_problem(call: &Call, before: &State, after: &State) -> Option<String> 
     }
     let input = call.streams().newest_netmap_input();
     let errors = input.engine.check_policy(&input.state, &policy.text, after).err()?;
-    Some(format!(
-        "the earlier version is no longer valid; correct it and run `policy set`: {errors}"
-    ))
+    Some(format!("the earlier version is no longer valid; correct and save it: {errors}"))
 }
 
 fn without_policy(state: &State, mut changes: Vec<u64>) -> Vec<u64> {

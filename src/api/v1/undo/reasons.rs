@@ -1,5 +1,6 @@
 //! Reasons why an undo leaves something as it is.
 
+use hydrascale_api_types::readable::format_time;
 use hydrascale_api_types::undo::KeptChange;
 use hydrascale_proto::state::v1::{AuditEntry, AuditRow, FieldKind, JournalRow};
 use hydrascale_state::{Node, State};
@@ -33,24 +34,25 @@ pub(super) fn of_logins(state: &State, changes: &[&JournalRow]) -> Option<KeptCh
         entry.refusal.is_none() && matches!(entry.action.as_str(), "node.login" | "node.register")
     });
     has_logins.then(|| KeptChange {
-        subject: format!("logins since {}", Timestamp::from_unix_ms(first.at_ms)),
-        reason: "their nodes keep the approvals and tags they received: check them in `audit list`"
-            .to_owned(),
+        subject: format!("logins since {}", format_time(Timestamp::from_unix_ms(first.at_ms))),
+        reason:
+            "their nodes keep the approvals and tags they received: check them in the audit log"
+                .to_owned(),
     })
 }
 
 /// Describes a record for which the journal has no change.
 pub(super) fn of_record(state: &State, record: &AuditRow) -> Option<KeptChange> {
     let entry = record.entry.as_ref()?;
-    let subject = format!("record {}, {} {}", record.id, entry.action, entry.target);
+    let subject = format!("record {}, {}", record.id, entry.target);
     let reason = match approving_record(state, entry) {
         Some(id) => format!(
-            "the policy approved these routes: undo record {id}, which set that policy, or use \
-             `nodes approve-routes`"
+            "the policy approved these routes: undo record {id}, which set that policy, or \
+             change the routes of the node"
         ),
         None => reason(state, entry).to_owned(),
     };
-    Some(KeptChange { subject: subject.trim_end().to_owned(), reason })
+    Some(KeptChange { subject: subject.trim_end_matches([',', ' ']).to_owned(), reason })
 }
 
 /// Returns the record that set the policy under which routes were approved automatically.
@@ -79,22 +81,22 @@ fn reason(state: &State, entry: &AuditEntry) -> &'static str {
             _,
         ) => "an undo does not change credentials or webhooks: revoke or replace them yourself",
         ("user", "suspend" | "restore") => {
-            "only `users suspend` and `users restore` change a suspension"
+            "an undo does not change a suspension: suspend or restore the user yourself"
         }
         ("user", "offboard") => "off-boarding is permanent",
         ("node", "delete_stolen") => "a stolen node stays deleted",
         ("node", "expire" | "logout") => {
-            "an undo does not renew a key: log the node in again, or use `nodes expire`"
+            "an undo does not renew a key: log the node in again, or set a new expiry"
         }
         ("node", "delete") => reason_for_deletion(state, &entry.target),
-        ("node", "login" | "register") => "an undo does not revert a login: use `nodes delete`",
+        ("node", "login" | "register") => "an undo does not revert a login: delete the node",
         ("node", "approve_routes" | "withdraw_routes") => {
-            "the policy changed these routes: change the policy, or use `nodes approve-routes`"
+            "the policy changed these routes: change the policy, or the routes of the node"
         }
         ("user", "delete") => {
             "the user is already restored, or was suspended, off-boarded or deleted too long ago"
         }
-        ("access", _) => "temporary access is changed only by the `access` commands",
+        ("access", _) => "an undo does not change temporary access: revoke or request it",
         (_, "undo" | "undelete") => {
             "it is already undone, or it only reverted this actor's own changes"
         }
@@ -111,7 +113,7 @@ fn reason_for_deletion(state: &State, target: &str) -> &'static str {
     match node_in(target) {
         Some(id) if state.node(id).is_some() => "the node is already restored",
         Some(id) if state.deleted_node(id).is_some() => {
-            "the node was restored and deleted again: use `nodes restore`"
+            "the node was restored and deleted again: restore it from the deleted nodes"
         }
         Some(id) if state.is_stolen(id) => "the node was reported as lost or stolen",
         Some(_) | None => {

@@ -24,6 +24,8 @@ pub(super) struct Selection {
     pub(super) target: String,
     /// True if the caller has made this undo before.
     pub(super) is_repeated: bool,
+    /// True if the request names an actor, and not the changes themselves.
+    pub(super) is_of_actor: bool,
 }
 
 impl Selection {
@@ -45,6 +47,7 @@ impl Selection {
             permanent,
             target,
             is_repeated,
+            is_of_actor: false,
         })
     }
 
@@ -80,6 +83,7 @@ impl Selection {
             permanent: nodes.chain(reasons::of_logins(state, &changes)).chain(records).collect(),
             target: format!("{prefix}{since}"),
             is_repeated: undo_targets(state, caller).any(|earlier| earlier.starts_with(&prefix)),
+            is_of_actor: true,
         })
     }
 }
@@ -96,6 +100,7 @@ fn uncovered_records(
         let is_own_change = |entry: &AuditEntry| {
             entry.refusal.is_none()
                 && !entry.requested
+                && !entry.action.ends_with(".sign_in")
                 && activity.includes(row.at_ms, &entry.actor)
                 && !reasons::is_restored(state, entry)
         };

@@ -172,6 +172,19 @@ async fn an_undo_and_its_preview_need_the_right_to_make_the_change() {
 }
 
 #[tokio::test]
+async fn the_preview_for_an_actor_lists_the_changes_that_the_caller_may_not_undo() {
+    let tailnet = tailnet().await;
+    let since = tailnet.control.now();
+    let other = person(&tailnet, "it-admin").await;
+    assert_eq!(status(&tailnet, &other, "DELETE /node/2").await, 200);
+    let key = person(&tailnet, "network-admin").await;
+    let body = json!({"actor": "it-admin", "since": since, "skipConflicts": true});
+    let (code, preview) = call(&tailnet, &key, "POST /dry-run/undo", body.clone()).await;
+    assert!(code == 200 && preview["response"]["conflicts"][0].is_object(), "{preview}");
+    assert_eq!(call(&tailnet, &key, "POST /undo", body).await.0, 403);
+}
+
+#[tokio::test]
 async fn a_limited_key_finds_only_its_own_deleted_nodes() {
     let tailnet = tailnet().await;
     tailnet.ok("DELETE", "/node/1", json!({})).await;
@@ -217,7 +230,7 @@ async fn a_members_removal_and_a_suspension_are_permanent() {
     .await;
     tailnet.ok("POST", "/user/1/suspend", json!({})).await;
     let body = json!({"record": last_record(&tailnet).await});
-    expect_error(&tailnet, "/undo", body, 409, "users restore").await;
+    expect_error(&tailnet, "/undo", body, 409, "restore the user yourself").await;
 }
 
 #[tokio::test]

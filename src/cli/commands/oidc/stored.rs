@@ -103,7 +103,11 @@ pub(super) async fn set(args: &SetArgs, context: &mut Context<'_, '_>) -> anyhow
         client_secret: args.secret(is_change, context)?,
         allow_all: args.allow_all,
     };
-    let test = context.api()?.send(TEST_PROVIDER.call([]), &provider).await?;
+    let started = context.api()?.send(TEST_PROVIDER.call([]), &provider).await;
+    if started.as_ref().is_err_and(|error| error.to_string().contains("could join")) {
+        context.out.hint("See --allowed-domain, --allowed-group, --allowed-user and --allow-all.");
+    }
+    let test = started?;
     let report = wait_for_sign_in(&test.id, &test.url, context).await?;
     context.out.hint(&describe_report(&report));
     context.warn(&report.warnings);

@@ -61,7 +61,7 @@ function General({ preferences: { magicDNS, overrideLocalDNS }, nameservers }: C
         title="Tailnet domain"
         about={`The suffix of every node and service name. ${byTailnet('Set by dns.base_domain in the configuration file.', 'It cannot be changed.')}`}
       >
-        {domain ? <Copyable text={domain} /> : <span class="quiet">Shown once a node is visible</span>}
+        {domain ? <Copyable text={domain} /> : <span class="quiet">None</span>}
       </Setting>
       <Setting title="MagicDNS" about="Nodes reach each other by name." origin={KEYS.magic}>
         <Switch name="MagicDNS" isOn={!!magicDNS} scope="dns" dialog={changes.setMagicDns} />

@@ -9,6 +9,15 @@ use crate::rights::authority::role_text;
 use crate::settings::Setting;
 use crate::{Entity, State};
 
+/// Names of the DNS settings for people, by their keys.
+const DNS_TITLES: [(&str, &str); 5] = [
+    ("dns.magic_dns", "MagicDNS"),
+    ("dns.nameservers.global", "global name servers"),
+    ("dns.nameservers.split", "split DNS"),
+    ("dns.override_local_dns", "override of local DNS"),
+    ("dns.search_domains", "search domains"),
+];
+
 /// Describes a field, with the name of its node or user if the scope of the field can read that.
 pub(super) fn describe(state: &State, change: &JournalRow) -> String {
     let field = Field::of(change);
@@ -23,6 +32,9 @@ pub(super) fn describe(state: &State, change: &JournalRow) -> String {
         }
         _ => None,
     };
+    if let Some((_, title)) = DNS_TITLES.iter().find(|(key, _)| *key == change.name) {
+        return (*title).to_owned();
+    }
     name.map_or_else(|| field.to_string(), |name| format!("{field} ({name})"))
 }
 
@@ -53,7 +65,7 @@ fn value(after: &State, change: &JournalRow) -> Option<String> {
             let setting = Setting::from_key(&change.name)?;
             setting.format(after.settings()?.get(setting))
         }
-        FieldKind::DnsSetting => dns_value(&former(change)?)?,
+        FieldKind::DnsSetting => dns_value(&former(change)?),
         FieldKind::UserName => user?.name.clone(),
         FieldKind::UserRole => role_text(user?.role),
         FieldKind::NodeName => node?.given_name.clone(),
@@ -66,15 +78,17 @@ fn value(after: &State, change: &JournalRow) -> Option<String> {
     })
 }
 
-fn dns_value(part: &DnsOverrides) -> Option<String> {
+fn dns_value(part: &DnsOverrides) -> String {
     if let Some(global) = &part.global {
-        Some(list(global.servers.iter().map(|server| &server.address)))
+        list(global.servers.iter().map(|server| &server.address))
     } else if let Some(search) = &part.search {
-        Some(list(search.domains.iter()))
+        list(search.domains.iter())
     } else if let Some(is_on) = part.magic_dns.or(part.override_local_dns) {
-        Some(is_on.to_string())
+        if is_on { "on" } else { "off" }.to_owned()
+    } else if let Some(split) = &part.split {
+        list(split.domains.iter().map(|domain| &domain.domain))
     } else {
-        part.split.is_none().then(|| "the configured value".to_owned())
+        "the configured value".to_owned()
     }
 }
 

@@ -159,7 +159,7 @@ async fn revoking_someone_who_may_have_set_the_provider_says_that_it_stays() {
         ("/user/1/offboard", true),
     ] {
         let response = tailnet.ok("POST", path, json!({})).await;
-        assert_eq!(response["warnings"].to_string().contains("oidc show"), warns, "{path}");
+        assert_eq!(response["warnings"].to_string().contains("single sign-on"), warns, "{path}");
     }
     assert!(tailnet.cluster.state().stored_provider().is_some());
 }
