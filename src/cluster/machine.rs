@@ -282,7 +282,7 @@ impl StateMachine for Machine {
         if id == TailnetId::FIRST { list } else { format!("{list} in tailnet {}", id.0) }
     }
 
-    fn prepare_new_cluster(&self, lost: Duration) -> Vec<RowWrite> {
+    fn prepare_new_cluster(&self, saved_at: Timestamp, lost: Duration) -> Vec<RowWrite> {
         let mut tailnets = Tailnets::clone(&self.tailnets());
         let mut writes = Vec::new();
         if let Some(carry_over) = &self.carry_over {
@@ -293,7 +293,7 @@ impl StateMachine for Machine {
         if let Some(new_keys) = &self.new_keys {
             writes.extend(new_keys.install(&mut tailnets));
         }
-        writes.extend(tailnets.prepare_new_cluster(lost));
+        writes.extend(tailnets.prepare_new_cluster(saved_at, lost));
         writes
     }
 

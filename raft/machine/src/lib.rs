@@ -113,8 +113,8 @@ pub trait StateMachine: Send + Sync + 'static {
     fn publish(&self, applied: u64);
 
     /// Returns the writes that prepare the loaded state for a new cluster, after a restore or a
-    /// recovery. Changes of up to `lost` after that state are missing in it.
-    fn prepare_new_cluster(&self, _lost: Duration) -> Vec<RowWrite> {
+    /// recovery. The state has the time `saved_at`, and lacks the changes of up to `lost` after it.
+    fn prepare_new_cluster(&self, _saved_at: Timestamp, _lost: Duration) -> Vec<RowWrite> {
         Vec::new()
     }
 

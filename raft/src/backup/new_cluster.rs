@@ -82,7 +82,8 @@ pub(super) fn create(
     }
     let lost_ms = config.clock.now_ms().saturating_sub(position.now_ms);
     let lost = Duration::from_millis(lost_ms.unsigned_abs());
-    batch.write_rows(Table::State, machine.prepare_new_cluster(lost));
+    let saved_at = hydrascale_machine::Timestamp::from_unix_ms(position.now_ms);
+    batch.write_rows(Table::State, machine.prepare_new_cluster(saved_at, lost));
     let position = alone(config, &begin, position.now_ms)?;
     batch.put(Table::StateMeta, meta::POSITION, position.to_proto().encode_to_vec());
     put_own_facts(&mut batch, &cluster_id, &begin);

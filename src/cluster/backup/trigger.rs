@@ -45,6 +45,8 @@ const fn is_routine(op: &Op) -> bool {
             | Op::SetRouterHealth(_)
             | Op::ReportServices(_)
             | Op::DequeueEvents(_)
+            | Op::AdvanceLogStream(_)
+            | Op::TrimAccessHistory(_)
     )
 }
 

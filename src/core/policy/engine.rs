@@ -55,6 +55,8 @@ pub struct Engine {
     pub(super) classes: Classes,
     pub(super) funnel: Arc<Funnel>,
     peer_attributes: OnceLock<PeerAttributes>,
+    /// False if `sources`, `classes` and `funnel` are empty.
+    serves_netmaps: bool,
 }
 
 impl Engine {
@@ -73,6 +75,15 @@ impl Engine {
     pub fn of(state: &State) -> Self {
         let (document, parse_errors) = in_force(state);
         Self { parse_errors, ..Self::new(document, state) }
+    }
+
+    /// Like [`Self::of`], but only resolves the terms, which is all that a brief access report reads.
+    /// Update it with `follow_rules`.
+    pub(crate) fn for_reports(state: &State) -> Self {
+        let (document, parse_errors) = in_force(state);
+        let table = NodeTable::of(state, &document);
+        let services = HostedService::all(&document, state);
+        Self { parse_errors, ..Self::resolve(document, table, services) }
     }
 
     /// Returns the nodes that run Tailscale SSH.
@@ -104,12 +115,22 @@ impl Engine {
         table: NodeTable,
         services: Vec<HostedService>,
     ) -> Self {
+        let engine = Self::resolve(document, table, services);
+        Self {
+            classes: Classes::of(engine.class_input()),
+            sources: Sources::of(&engine.plan, &engine.terms, &engine.table),
+            serves_netmaps: true,
+            ..engine
+        }
+    }
+
+    fn resolve(document: Arc<Document>, table: NodeTable, services: Vec<HostedService>) -> Self {
         let plan = Arc::new(Plan::of(&document, services));
         let terms = ResolvedTerms::of(&plan.terms, &document.names, &table);
-        let input = ClassInput { plan: &plan, terms: &terms, table: &table };
         Self {
-            classes: Classes::of(input),
-            sources: Sources::of(&plan, &terms, &table),
+            classes: Classes::default(),
+            sources: Sources::default(),
+            serves_netmaps: false,
             document,
             parse_errors: None,
             plan,

@@ -21,8 +21,9 @@ mod tests;
 mod text;
 
 pub use self::access::report::{
-    AccessReport, HolderKind, ReportError, ReportQuery, ReportRow, Tenure, access_report,
-    group_access,
+    AccessReport, HolderKind, PeriodReport, PeriodRow, Removal, ReportError, ReportQuery,
+    ReportRow, Reviewed, Tenure, access_report, complete_since, group_access, past_report,
+    period_report,
 };
 pub use self::access::{
     AccessEnd, AccessEntry, AccessFilter, AccessList, HostsReport, Owners, access,

@@ -101,6 +101,7 @@ impl State {
         };
         txn.announce_resplit_routers(self);
         txn.announce_substitute_routers(self);
+        txn.start_history_of_new_tailnet(self);
         Ok(txn.commit(self, result))
     }
 
@@ -135,7 +136,8 @@ fn actor(op: &Op) -> &str {
 
 impl Txn<'_> {
     /// Replaces `state` with the result of the transaction.
-    pub(crate) fn commit(self, state: &mut State, result: outcome::Result) -> Applied {
+    pub(crate) fn commit(mut self, state: &mut State, result: outcome::Result) -> Applied {
+        self.record_access_changes(state);
         let set_time = self.set_time;
         let (new, writes, change) = self.finish();
         *state = new;

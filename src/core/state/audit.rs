@@ -27,6 +27,9 @@ pub const AUDIT_TEXT_BYTES_MAX: usize = 256;
 /// Action of the record of a deletion. Its changes have the names of the chains as objects, and the
 /// IDs of their oldest records as values.
 pub const AUDIT_TRIM_ACTION: &str = "audit.trim";
+/// Action of the first record after a restore, before which IDs are skipped. Its only change has the
+/// ID of the previous record as the old value.
+pub const AUDIT_SKIP_ACTION: &str = "audit.skip";
 /// Action of the record of an automatic repair. Each leader may propose it, and it is stored once.
 pub const AUDIT_REPAIR_ACTION: &str = "replica.repair";
 /// Action of the record of routes that the policy withdraws, which an app connector can cause.
@@ -58,6 +61,11 @@ struct Members {
 }
 
 impl AuditLog {
+    /// Returns the ID of the newest record; 0 if there is none.
+    pub fn last_id(&self) -> u64 {
+        self.records.get_max().map_or(0, |(id, _)| *id)
+    }
+
     /// Returns the records with a lower ID than `id`, the newest first.
     pub fn before(&self, id: u64) -> impl Iterator<Item = &AuditRow> {
         self.records.range(..id).rev().map(|(_, record)| &**record)
@@ -94,12 +102,12 @@ impl AuditLog {
         self.chains.iter().filter_map(start).collect()
     }
 
-    /// Returns the record with its ID and its hashes as the next one.
+    /// Returns the record with its hashes as the next one. It keeps an ID that is higher than the next.
     pub(super) fn link(&self, mut record: AuditRow) -> AuditRow {
         let members = self.chains.get(&AuditChain::of(&record));
         let previous = members.and_then(|members| self.records.get(members.ids.get_max()?));
         record.previous_hash = previous.map(|previous| previous.hash.clone()).unwrap_or_default();
-        record.id = self.records.get_max().map_or(1, |(id, _)| id + 1);
+        record.id = record.id.max(self.last_id() + 1);
         record.hash = audit_hash(&record);
         record
     }

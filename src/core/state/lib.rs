@@ -5,6 +5,7 @@
 //! does IO, reads a clock or generates randomness. Invariants and design decisions:
 //! `DESIGN.md`.
 
+mod access_history;
 mod apply;
 mod audit;
 mod change;
@@ -14,12 +15,14 @@ mod deadline;
 mod dns;
 mod import;
 pub mod lock;
+mod log_streams;
 mod logins;
 mod names;
 mod nodes;
 mod policies;
 mod reason;
 mod restore;
+mod reviews;
 pub mod rights;
 mod routes;
 pub mod secret;
@@ -40,6 +43,7 @@ mod tests;
 pub use hydrascale_proto::state::v1::dependency::Part;
 pub use hydrascale_proto::state::v1::{RefreshDenial, RegisterMethod, SuspendedBy, UserRole};
 
+pub use self::access_history::{AccessHistory, Replay, ReplayCause, ReplayStep};
 pub use self::apply::precondition::state_changed;
 pub use self::apply::work::{is_entry_full, is_operation_too_large};
 pub use self::apply::{
@@ -47,8 +51,9 @@ pub use self::apply::{
     is_cluster_command, is_policy_changed, login_not_found, required_level,
 };
 pub use self::audit::{
-    AUDIT_APPROVAL_ACTION, AUDIT_REPAIR_ACTION, AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION,
-    AUDIT_WITHDRAWAL_ACTION, AuditChain, AuditHistory, AuditLog, audit_hash, is_user_change,
+    AUDIT_APPROVAL_ACTION, AUDIT_REPAIR_ACTION, AUDIT_SKIP_ACTION, AUDIT_TEXT_BYTES_MAX,
+    AUDIT_TRIM_ACTION, AUDIT_WITHDRAWAL_ACTION, AuditChain, AuditHistory, AuditLog, audit_hash,
+    is_user_change,
 };
 pub use self::change::{Change, NodeChange};
 pub use self::cluster::derp_sources::{DERP_SOURCE_BYTES_MAX, DERP_SOURCES_MAX, SourceRegions};
@@ -72,6 +77,7 @@ pub use self::dns::extra_records::apply::EXTRA_RECORDS_MAX;
 pub use self::import::apply::IMPORTED_ID_MAX;
 pub use self::import::origins::{LastIds, free_label, node_origin, storable_text};
 pub use self::lock::state::Lock;
+pub use self::log_streams::is_stream_name;
 pub use self::logins::interactive::PendingLogin;
 pub use self::logins::ssh::limit::SshLoginLimit;
 pub use self::logins::ssh::{SshApproval, SshCheck, SshLogin};
@@ -91,6 +97,9 @@ pub use self::policies::apply::POLICY_BYTES_MAX;
 pub use self::reason::{AUTH_KEY_STOPPED, DEVICE_STOLEN, TAILNET_CLOSED, USER_SUSPENDED};
 pub use self::restore::undelete::{InvalidUndelete, Undelete};
 pub use self::restore::{RestorePlan, RestoreReport, is_restore_too_large};
+pub use self::reviews::{
+    REVIEW_INTERVAL, REVIEW_ITEMS_MAX, Reviews, awaits_decision, awaits_removal, is_reviewer,
+};
 pub use self::rights::authority::{Authority, is_owner_scope};
 pub use self::routes::learned::{LEARNED_DOMAINS_MAX, LearnedRoutes};
 pub use self::routes::overlap::{ROUTE_GAPS_MAX, RouteConflict, VIA_RANGE};

@@ -104,6 +104,7 @@ hydrascale_machine::reasons! {
          tagOwners";
     caller_not_approver(group)
         "only an approver of {group}, or a caller with the permission policy_file, can decide this";
+    caller_not_reviewer(id) "only the reviewers of review {id} can do this, in their own sign-in";
     capver_not_u16(capver) "capver {capver} is not between 0 and 65535";
     capver_too_large(capver) "capver {capver} is above 65535";
     cli_login_code_in_use() "the code is in use: log in again";
@@ -395,6 +396,20 @@ hydrascale_machine::reasons! {
     restore_tailnet_exists(id) "tailnet {id} already exists: start the restore again";
     restore_too_large(max)
         "the restore changes more than {max} bytes: restore the backup into a new cluster";
+    review_duration_invalid() "a review must be due within 91 days";
+    review_finished(id) "review {id} is finished, and cannot be changed";
+    review_item_decided(number) "another reviewer has decided item {number}: ask them to change it";
+    review_item_not_found(id, number) "review {id} has no item {number}";
+    review_not_found(id) "there is no review {id}";
+    review_not_repeating(id) "no review follows review {id}";
+    review_of_own_access(number)
+        "item {number} is your own access: leave it to another reviewer";
+    review_too_large(items, bytes)
+        "a review can have at most {items} items and {bytes} bytes: split it into several";
+    review_undecided(id, count) "review {id} cannot be finished yet; undecided items: {count}";
+    review_without_subject() "a review needs a subject, such as group:ops, tag:db or role:admin";
+    reviewer_inactive(id) "user {id} is suspended or deleted: name another reviewer";
+    reviewers_invalid(max) "a review needs between 1 and {max} reviewers";
     role_number_unknown(role) "there is no user role with number {role}";
     role_unknown() "role is not a known user role";
     route_inside_tailnet(route)
@@ -474,6 +489,9 @@ hydrascale_machine::reasons! {
     stored_share_exceeded(owner, usage, max)
         "the nodes of {owner} would use {usage} bytes, but their share of the tailnet's quota \
          stored_bytes is {max}: delete some of them, or ask the operator to raise the quota";
+    stream_name_invalid(name)
+        "invalid name {name:?}: use up to 63 lowercase letters, digits and dashes";
+    stream_not_found(name) "there is no log stream {name:?}";
     stun_port_invalid(stun_port) "stun_port {stun_port} is not between -1 and 65535";
     subscription_unknown(name) "unknown subscription {name}";
     successor_invalid(id) "user {id} cannot take over: choose another user, who is not suspended";
@@ -560,6 +578,8 @@ hydrascale_machine::reasons! {
         "{caller} descends from {count} recently deleted credentials, and the limit is {max}: \
          create the new one with another credential, and rotate at most once an hour";
     too_many_requestable_groups(max) "at most {max} groups can be requestable: delete one";
+    too_many_reviews(reviews, items)
+        "at most {reviews} reviews with {items} items can be stored: cancel an unfinished one";
     too_many_routes(routes, max) "too many routes ({routes}): the limit is {max}";
     too_many_scim_groups(max) "the limit of {max} groups is exceeded; provision fewer";
     too_many_scim_logins(max)
@@ -573,6 +593,7 @@ hydrascale_machine::reasons! {
         "a service can have at most {max} approved or refused hosts: use autoApprovers";
     too_many_service_ports(max) "a service can have at most {max} ports: use ranges";
     too_many_services(max) "there can be at most {max} services: delete one first";
+    too_many_streams(max, bytes) "there can be at most {max} log streams, of {bytes} bytes each";
     too_many_tags(length, max) "too many tags ({length}): the limit is {max}";
     too_many_webhooks(max) "there can be at most {max} webhooks: delete one first";
     undo_address_taken(address, id)

@@ -102,6 +102,7 @@ impl State {
         let plan = Merge::new(&older, &settled, undelete, now).run(&mut txn, Target::Backup);
         txn.keep_stricter_limits(&settled);
         txn.elect_primaries(self);
+        txn.record_access_changes(self);
         let (state, writes, _) = txn.finish();
         *self = state;
         (writes, plan.report)

@@ -7,12 +7,20 @@ mod owners;
 pub(crate) mod quota;
 mod rows;
 
-use hydrascale_proto::state::v1::{AuditRow, RestorePartRow};
+use hydrascale_proto::state::v1::{AccessChangeRow, AccessHistoryRow, AuditRow, RestorePartRow};
 use imbl::OrdMap;
 
 use self::owners::Owner;
 use crate::State;
 use crate::tables::{Record, TABLE_COUNT, Table};
+
+/// Tables that do not count towards the quota.
+const UNCOUNTED: [usize; 4] = [
+    AuditRow::POSITION,
+    AccessChangeRow::POSITION,
+    AccessHistoryRow::POSITION,
+    RestorePartRow::POSITION,
+];
 
 /// Stored bytes of a tailnet.
 #[derive(Clone, Debug, PartialEq)]
@@ -40,10 +48,10 @@ impl StoredBytes {
         self.by_table[R::POSITION] = (self.of::<R>() + new).saturating_sub(old);
     }
 
-    /// Returns the bytes that count towards the quota. The audit log and a staged restore have
-    /// limits of their own.
+    /// Returns the bytes that count towards the quota. The audit log, the history of access and a
+    /// staged restore have limits of their own.
     pub(crate) fn usage(&self) -> u64 {
-        self.total() - self.of::<AuditRow>() - self.of::<RestorePartRow>()
+        self.total() - UNCOUNTED.iter().map(|position| self.by_table[*position]).sum::<u64>()
     }
 
     fn total(&self) -> u64 {
@@ -59,7 +67,7 @@ impl State {
 
     /// Returns the name and the bytes of the table that uses most of the quota `stored_bytes`.
     pub fn largest_table(&self) -> (&'static str, u64) {
-        let counted = (0..TABLE_COUNT).filter(|position| *position != AuditRow::POSITION);
+        let counted = (0..TABLE_COUNT).filter(|position| !UNCOUNTED.contains(position));
         let largest = counted.max_by_key(|position| self.stored.by_table[*position]).unwrap_or(0);
         (Table::at(largest).name, self.stored.by_table[largest])
     }

@@ -10,7 +10,7 @@ pub(crate) mod convert;
 mod declare;
 pub(crate) mod difference;
 pub(crate) mod index;
-mod key;
+pub(crate) mod key;
 pub(crate) mod load;
 pub(crate) mod load_error;
 mod purge;
@@ -31,6 +31,7 @@ use self::index::Index;
 use self::load_error::RowError;
 use self::record::Rules;
 pub(crate) use self::record::{Direct, Loadable, Record, Storage, row_bytes};
+use crate::access_history::ChangeKey;
 use crate::cluster::derp_sources::DerpSources;
 use crate::cluster::rows::ClusterRows;
 use crate::credentials::creators::Creators;
@@ -43,9 +44,9 @@ use crate::settings::Resolved;
 use crate::stored::StoredBytes;
 use crate::undo::{self, Journal};
 use crate::{
-    AdditionalTailnets, ApiKey, AuditLog, Change, Directories, Entity, ExtraRecords, Lock,
-    MapStream, Node, PendingLogin, PolicyVersion, PreAuthKey, Replica, Service, Services,
-    SshApproval, SshCheck, SshLogin, Tailnet, User, Users, Webhooks,
+    AccessHistory, AdditionalTailnets, ApiKey, AuditLog, Change, Directories, Entity, ExtraRecords,
+    Lock, MapStream, Node, PendingLogin, PolicyVersion, PreAuthKey, Replica, Reviews, Service,
+    Services, SshApproval, SshCheck, SshLogin, Tailnet, User, Users, Webhooks,
 };
 
 tables! {
@@ -56,6 +57,8 @@ tables! {
         users: Users,
         scim: Directories,
         audit: AuditLog,
+        access_history: AccessHistory,
+        reviews: Reviews,
         journal: Journal,
         webhooks: Webhooks,
         services: Services,
@@ -133,6 +136,16 @@ tables! {
         marks nothing;
     0xd8 token_keys: v1::TokenKeysRow, in Optional, marks flag(keys);
     0xe0 derp_sources: DerpSources, in Single, marks flag(derp_sources), stored_if is_first;
+    0xe1 access_history: v1::AccessHistoryRow, at access_history.extent, marks nothing;
+    0xe2 access_changes: v1::AccessChangeRow, key ChangeKey = |row| ChangeKey::of(row),
+        at access_history.changes, marks nothing, index index_access_change;
+    0xe3 reviews: v1::ReviewRow, key u64 = |row| row.id, at reviews.rows, marks nothing;
+    0xe4 review_items: v1::ReviewItemRow, key (u64, u64) = |row| (row.review_id, row.number),
+        at reviews.items, marks nothing, check validate_review_item;
+    0xe5 log_streams: v1::LogStreamRow, key String = |row| row.name.clone(), in Map,
+        marks nothing, entity Stream;
+    0xe6 log_cursors: v1::LogCursorRow, key String = |row| row.name.clone(), in InlineMap,
+        marks nothing;
     0xe8 sign_ins: v1::SignInRow, key String = |row| row.id.clone(), in Map,
         marks nothing, index index_sign_in;
     0xe9 refresh_tokens: v1::RefreshTokenRow, key UserId = |row| UserId(row.user_id), in InlineMap,

@@ -58,11 +58,15 @@ impl Tailnets {
     }
 
     /// Returns the writes that prepare these states for a new cluster, which has lost the commands of
-    /// the time `lost` after them.
-    pub fn prepare_new_cluster(&self, lost: Duration) -> Vec<RowWrite> {
+    /// the time `lost` after `saved_at`.
+    pub fn prepare_new_cluster(&self, saved_at: Timestamp, lost: Duration) -> Vec<RowWrite> {
         let of_tailnet = |state: &State| {
             let id = state.id();
-            let writes = [state.skip_ahead(lost), state.adopt_older_rows()];
+            let writes = [
+                state.skip_ahead(lost),
+                state.adopt_older_rows(),
+                state.mark_lost_time(saved_at, lost),
+            ];
             writes.into_iter().flatten().map(move |write| in_tailnet(id, write))
         };
         self.iter().flat_map(|state| of_tailnet(state)).collect()

@@ -37,9 +37,13 @@ impl Engine {
     }
 
     /// Updates everything except Funnel: first the nodes and users, then the rules.
-    fn follow_rules(self: &Arc<Self>, state: &State, change: &Change) -> Arc<Self> {
+    pub(crate) fn follow_rules(self: &Arc<Self>, state: &State, change: &Change) -> Arc<Self> {
         let Some((table, changed_nodes)) = self.table.follow(state, change) else {
-            return Arc::new(Self::of(state));
+            return Arc::new(if self.serves_netmaps {
+                Self::of(state)
+            } else {
+                Self::for_reports(state)
+            });
         };
         let (document, parse_errors) = match change.policy {
             true => in_force(state),
@@ -49,10 +53,8 @@ impl Engine {
         if change.policy && !(has_same_matching && self.has_table_for(&document)) {
             let table = table.for_document(state, &document);
             let services = HostedService::all(&document, state);
-            return Arc::new(Self {
-                parse_errors,
-                ..Self::compile_with(document, table, services)
-            });
+            let compile = if self.serves_netmaps { Self::compile_with } else { Self::resolve };
+            return Arc::new(Self { parse_errors, ..compile(document, table, services) });
         }
         let next = match changed_nodes.is_empty() && change.users.is_empty() {
             true => Arc::clone(self),
@@ -121,10 +123,18 @@ impl Engine {
     /// equal, so that a pointer comparison finds them equal.
     fn successor(&self, plan: Arc<Plan>, table: NodeTable, terms: ResolvedTerms) -> Self {
         let input = ClassInput { plan: &plan, terms: &terms, table: &table };
-        let classes = self.classes.follow(self.class_input(), input);
+        let derived = self.serves_netmaps.then(|| {
+            let classes = self.classes.follow(self.class_input(), input);
+            (
+                classes.unwrap_or_else(|| Classes::of(input)),
+                self.sources.follow(self.class_input(), input),
+            )
+        });
+        let (classes, sources) = derived.unwrap_or_default();
         Self {
-            classes: classes.unwrap_or_else(|| Classes::of(input)),
-            sources: self.sources.follow(self.class_input(), input),
+            classes,
+            sources,
+            serves_netmaps: self.serves_netmaps,
             document: Arc::clone(&self.document),
             parse_errors: self.parse_errors.clone(),
             plan,

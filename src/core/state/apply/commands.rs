@@ -16,8 +16,8 @@ use self::columns::{cell, commands};
 use super::result::OpResult;
 use super::txn::Txn;
 use crate::rights::Area::{
-    Cluster, Devices, Dns, Policy, Posture, Routes, Secrets, Services, Settings, Tailnets, Users,
-    Webhooks,
+    Audit, Cluster, Devices, Dns, Policy, Posture, Routes, Secrets, Services, Settings, Tailnets,
+    Users, Webhooks,
 };
 use crate::rights::Rights;
 use crate::settings::apply::change_level;
@@ -40,6 +40,7 @@ const CREDENTIAL: &str = "credentials are never restored";
 const LOCK: &str = "only signing nodes can change Tailnet Lock";
 const LOGIN: &str = "logins and logouts involve the keys of the client";
 const RELEASE: &str = "a released name is open to everyone";
+const REVIEW: &str = "a review is a record of decisions";
 const REVOCATION: &str = "suspensions, expiries and revocations are never reverted";
 const SERVER: &str = "the server makes this change itself";
 
@@ -131,6 +132,20 @@ commands! {
     RequestAccess          => request_access,           MIN, Tailnet, Ready, NoScope,       Admin,            Own, No(ACCESS);
     DecideAccess           => decide_access,            MIN, Tailnet, Ready, NoScope,       by(access_queue), Own, No(ACCESS);
     GrantAccess            => grant_access,             MIN, Tailnet, Ready, Write(Policy), Admin,            Own, No(ACCESS);
+
+    // Access history and reviews. A review says who may decide.
+    TrimAccessHistory => trim_access_history, MAX, Tailnet, Ready, Unlimited,     Admin, Own, No(SERVER);
+    StartReview       => start_review,        MAX, Tailnet, Ready, Write(Policy), Admin, Own, No(REVIEW);
+    UpdateReview      => update_review,       MAX, Tailnet, Ready, Write(Policy), Admin, Own, No(REVIEW);
+    DecideReview      => decide_review,       MAX, Tailnet, Ready, NoScope,       Admin, Own, No(REVIEW);
+    FinishReview      => finish_review,       MAX, Tailnet, Ready, NoScope,       Admin, Own, No(REVIEW);
+    CancelReview      => cancel_review,       MAX, Tailnet, Ready, Write(Policy), Admin, Own, No(REVIEW);
+    ObserveReview     => observe_review,      MAX, Tailnet, Ready, Unlimited,     Admin, Own, No(SERVER);
+
+    // Log streams
+    PutLogStream     => put_log_stream,     MAX, Tailnet, Ready, Write(Audit), Admin,      Own, No(CREDENTIAL);
+    DeleteLogStream  => delete_log_stream,  MAX, Tailnet, Ready, Write(Audit), Revocation, Own, No(CREDENTIAL);
+    AdvanceLogStream => advance_log_stream, MAX, Tailnet, Ready, Unlimited,    Admin,      Own, No(SERVER);
 
     // Credentials. The caller needs the scope of each credential that the command touches.
     CreatePreAuthKey   => create_pre_auth_key,  MIN, Tailnet, Ready, NoScope, Admin,      Own, No(CREDENTIAL);
@@ -236,8 +251,8 @@ commands! {
     SetNodeLock => set_node_lock, MIN, Tailnet, Ready, Unlimited, Admin, Own, No(LOCK);
 
     // Webhooks
-    CreateWebhook => create_webhook, MIN, Tailnet, Ready, Write(Webhooks), Admin,      Own, No(CREDENTIAL);
-    UpdateWebhook => update_webhook, MIN, Tailnet, Ready, Write(Webhooks), Admin,      Own, No(CREDENTIAL);
+    CreateWebhook => create_webhook, by(create_webhook_level), Tailnet, Ready, Write(Webhooks), Admin,      Own, No(CREDENTIAL);
+    UpdateWebhook => update_webhook, by(update_webhook_level), Tailnet, Ready, Write(Webhooks), Admin,      Own, No(CREDENTIAL);
     DeleteWebhook => delete_webhook, MIN, Tailnet, Ready, Write(Webhooks), Revocation, Own, No(CREDENTIAL);
     TestWebhook   => test_webhook,   MIN, Tailnet, Ready, Write(Webhooks), Admin,      Own, No(SERVER);
     DequeueEvents => dequeue_events, MIN, Tailnet, Ready, Unlimited,       Admin,      Own, No(SERVER);
@@ -259,6 +274,19 @@ fn audited_level(audited: &v1::Audited) -> u32 {
 
 fn record_level(op: &v1::RecordAudit) -> u32 {
     if op.entries.iter().any(|entry| entry.rank.is_some()) { FEATURE_LEVELS.max } else { MIN }
+}
+
+fn create_webhook_level(op: &v1::CreateWebhook) -> u32 {
+    subscriptions_level(&op.subscriptions)
+}
+
+fn update_webhook_level(op: &v1::UpdateWebhook) -> u32 {
+    subscriptions_level(&op.subscriptions)
+}
+
+fn subscriptions_level(names: &[String]) -> u32 {
+    let added = crate::event_name(v1::EventKind::AccessReviewOverdue);
+    if names.iter().any(|name| name == added) { MAX } else { MIN }
 }
 
 fn audited_queue(audited: &v1::Audited) -> Queue {

@@ -22,6 +22,7 @@ impl State {
         txn.first_tailnet = first;
         txn.derive_holders();
         txn.drop_config_digests(self);
+        txn.start_access_history();
         txn.commit(self, outcome::Result::Done(Done::default()))
     }
 }

@@ -1,7 +1,7 @@
 //! Recording of changes and refused attempts in the audit log, and deletion of old records.
 
 use hydrascale_proto::state::v1::{
-    AuditChange, AuditEntry, AuditRow, Done, RecordAudit, Refusal, TrimAudit,
+    AuditChange, AuditEntry, AuditRow, Done, Rank, RecordAudit, Refusal, TrimAudit,
 };
 use hydrascale_types::{NodeId, ReplicaId};
 
@@ -10,10 +10,17 @@ use super::objects::changed_objects;
 use crate::apply::result::{OpResult, done, invalid};
 use crate::apply::txn::Txn;
 use crate::audit::{describe_changes, describe_deletion, describe_identity};
-use crate::{AUDIT_REPAIR_ACTION, AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, Node, State, reason};
+use crate::{
+    AUDIT_REPAIR_ACTION, AUDIT_SKIP_ACTION, AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, Node, State,
+    reason,
+};
 
 /// Maximum number of records that one command deletes; the leader proposes further ones.
 const TRIMMED_MAX: usize = 2000;
+
+/// Maximum number of IDs that one restore skips, whatever its clock says. The IDs of the journal
+/// leave room for four times as many.
+const SKIPPED_IDS_MAX: u64 = 1 << 42;
 
 impl Txn<'_> {
     pub(crate) fn record_audit(&mut self, op: &RecordAudit) -> OpResult {
@@ -147,6 +154,28 @@ impl Txn<'_> {
         let record = AuditRow { changes: changes.collect(), ..AuditRow::default() };
         self.append_record(entry, record)?;
         Ok(done(0))
+    }
+
+    /// Records a restore, and leaves out `count` IDs that lost records may have had.
+    pub(crate) fn skip_audit_ids(&mut self, count: u64) {
+        let last = self.state.audit.last_id();
+        let id = last + count.min(SKIPPED_IDS_MAX) + 1;
+        let entry = AuditEntry {
+            actor: "restore".to_owned(),
+            action: AUDIT_SKIP_ACTION.to_owned(),
+            count: 1,
+            rank: Some(Rank::Operator.into()),
+            ..AuditEntry::default()
+        };
+        let change = AuditChange {
+            object: "audit log".to_owned(),
+            field: "last record".to_owned(),
+            before: last.to_string(),
+            after: id.to_string(),
+        };
+        // It fails only for a text that is too long.
+        let _ = self
+            .append_record(entry, AuditRow { id, changes: vec![change], ..AuditRow::default() });
     }
 
     /// Stores a record. Unless the entry names a rank, it gets that of the operation in progress.

@@ -7,7 +7,8 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{
-    AccessState, AuditChange, Nameserver, OauthClientRow, TailnetEntry, WebhookRow,
+    AccessState, AuditChange, LogStreamRow, Nameserver, OauthClientRow, ReviewRow, TailnetEntry,
+    WebhookRow,
 };
 use hydrascale_types::Timestamp;
 use imbl::OrdMap;
@@ -48,6 +49,8 @@ pub(crate) fn describe_changes(
             federated_identity,
         ))
         .chain(table("webhook", states, |state| &state.webhooks.rows, webhook))
+        .chain(table("log stream", states, |state| &state.log_streams, log_stream))
+        .chain(table("review", states, |state| &state.reviews.rows, review))
         .chain(table("service", states, |state| &state.services.rows, service))
         .chain(table("replica", states, |state| &state.replicas, replica))
         .chain(rows(
@@ -300,6 +303,19 @@ fn client_settings(client: &OauthClientRow) -> Fields {
 
 fn webhook(webhook: &WebhookRow) -> Fields {
     fields([("subscriptions", list(&webhook.subscriptions))])
+}
+
+fn log_stream(stream: &LogStreamRow) -> Fields {
+    fields([("destination", stream.summary.clone())])
+}
+
+fn review(review: &ReviewRow) -> Fields {
+    fields([
+        ("name", review.name.clone()),
+        ("subjects", list(&review.subjects)),
+        ("reviewers", list(review.reviewers.iter().map(|reviewer| &reviewer.name))),
+        ("repeats", review.repeats.to_string()),
+    ])
 }
 
 fn service(service: &Service) -> Fields {

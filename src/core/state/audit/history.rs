@@ -88,6 +88,7 @@ fn object_of(entity: Entity) -> Option<String> {
         Entity::AuthKey(id) => format!("pre-auth key {id}"),
         Entity::Client(id) => format!("OAuth client {id}"),
         Entity::Webhook(id) => format!("webhook {id}"),
+        Entity::Stream(name) => format!("log stream {name}"),
         Entity::JoinToken(_) | Entity::Approval(..) | Entity::Access(..) | Entity::Link(_) => {
             return None;
         }

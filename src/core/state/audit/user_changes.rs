@@ -16,7 +16,8 @@ const AUTOMATIC_ACTORS: [&str; 6] = [
     "time limit",
 ];
 /// Prefixes of the actions that maintain replicas, or that clients report by themselves.
-const IGNORED_ACTIONS: [&str; 7] = [
+const IGNORED_ACTIONS: [&str; 8] = [
+    super::AUDIT_SKIP_ACTION,
     "config.",
     "join_token.",
     "policy.load",

@@ -8,13 +8,17 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use hydrascale_machine::RowWrite;
+use hydrascale_types::Timestamp;
 
 use crate::State;
+use crate::apply::txn::Txn;
 use crate::nodes::allocate::Pool;
 use crate::tables::Record;
 
 /// Number of IDs and addresses that are skipped even if the state is new.
 const SKIPPED_MIN: u64 = 10_000;
+/// Bound on the average rate at which a cluster writes audit records.
+const RECORDS_PER_MS_MAX: u64 = 5;
 /// Limit on further skipped addresses, which are counted one by one.
 const SKIPPED_ADDRESSES_MAX: u64 = 1_000_000;
 
@@ -49,6 +53,20 @@ impl State {
             tailnet.last_ipv6 = Some(ip);
         }
         vec![RowWrite::Put(tailnet.to_row())]
+    }
+
+    /// Returns the writes that mark the time `lost` after `saved_at` in the audit log and in the
+    /// history of access. The next record gets an ID that no lost one can have had.
+    pub fn mark_lost_time(&self, saved_at: Timestamp, lost: Duration) -> Vec<RowWrite> {
+        if self.tailnet.is_none() {
+            return Vec::new();
+        }
+        let now = saved_at.saturating_add(lost);
+        let mut txn = Txn::outside_log(self.clone(), now);
+        let lost_ms = u64::try_from(lost.as_millis()).unwrap_or(u64::MAX);
+        txn.skip_audit_ids(lost_ms.saturating_mul(RECORDS_PER_MS_MAX).saturating_add(SKIPPED_MIN));
+        txn.add_history_gap(saved_at, now);
+        txn.finish().1
     }
 
     /// Returns the cursor after `count` free addresses. In a small pool it skips a quarter to a half

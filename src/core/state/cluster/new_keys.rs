@@ -7,7 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use hydrascale_machine::RowWrite;
 use hydrascale_proto::state::v1::{
-    AcmeProgress, AcmeRow, DeleteWebhook, SignInRow, StoredProviderRow, TokenKeysRow,
+    AcmeProgress, AcmeRow, DeleteLogStream, DeleteWebhook, SignInRow, StoredProviderRow,
+    TokenKeysRow,
 };
 use hydrascale_types::Timestamp;
 
@@ -26,6 +27,7 @@ impl State {
             txn.put_tailnet(Tailnet { noise_private_key: sealed.clone(), ..tailnet.clone() });
         }
         txn.discard_encrypted_secrets(self);
+        txn.record_access_changes(self);
         let (mut state, writes, _) = txn.finish();
         if let Some(rows) = &mut state.cluster_rows {
             Arc::make_mut(rows).noise_private_key = sealed.clone();
@@ -40,6 +42,9 @@ impl Txn<'_> {
     fn discard_encrypted_secrets(&mut self, old: &State) {
         for &id in old.webhooks.rows.keys() {
             let _ = self.delete_webhook(&DeleteWebhook { id });
+        }
+        for name in old.log_streams.keys().cloned() {
+            let _ = self.delete_log_stream(&DeleteLogStream { name });
         }
         for id in old.sign_ins.keys() {
             self.delete::<SignInRow>(id.clone());

@@ -249,6 +249,7 @@ impl State {
             Entity::User(_)
             | Entity::Client(_)
             | Entity::Webhook(_)
+            | Entity::Stream(_)
             | Entity::JoinToken(_)
             | Entity::Link(_) => None,
         }
@@ -306,6 +307,7 @@ impl State {
             Entity::User(_)
             | Entity::ApiKey(_)
             | Entity::AuthKey(_)
+            | Entity::Stream(_)
             | Entity::JoinToken(_)
             | Entity::Node(_)
             | Entity::Approval(..)
@@ -332,6 +334,7 @@ impl State {
                 Entity::Client(_) | Entity::Webhook(_) => false,
                 // The API key of a user has no rights without the user.
                 Entity::ApiKey(_)
+                | Entity::Stream(_)
                 | Entity::User(_)
                 | Entity::Node(_)
                 | Entity::Approval(..)

@@ -23,6 +23,8 @@ pub enum Entity {
     Client(String),
     /// `webhook:ID`
     Webhook(u64),
+    /// `stream:NAME`: a stream of the audit log.
+    Stream(String),
     /// `join-token:ID`
     JoinToken(String),
     /// `node:ID`
@@ -60,12 +62,13 @@ const ID_BYTES_MAX: usize = 80;
 
 impl Entity {
     /// Texts before the first colon.
-    pub const KINDS: [&str; 10] = [
+    pub const KINDS: [&str; 11] = [
         "user",
         "api-key",
         "auth-key",
         "client",
         "webhook",
+        "stream",
         "join-token",
         "node",
         "approval",
@@ -81,6 +84,7 @@ impl Entity {
             Self::AuthKey(_) => "auth-key",
             Self::Client(_) => "client",
             Self::Webhook(_) => "webhook",
+            Self::Stream(_) => "stream",
             Self::JoinToken(_) => "join-token",
             Self::Node(_) => "node",
             Self::Approval(..) => "approval",
@@ -96,6 +100,7 @@ impl Entity {
             | Self::AuthKey(_)
             | Self::Client(_)
             | Self::Webhook(_)
+            | Self::Stream(_)
             | Self::JoinToken(_) => true,
             Self::User(_)
             | Self::Node(_)
@@ -120,6 +125,7 @@ impl Entity {
             Self::Client(id) if state.is_federated(id) => Area::FederatedKeys,
             Self::Client(_) => Area::OauthKeys,
             Self::Webhook(_) => Area::Webhooks,
+            Self::Stream(_) => Area::Audit,
             Self::JoinToken(_) => Area::Cluster,
             Self::Node(_) | Self::Approval(_, Approval::Device | Approval::Identity) => {
                 Area::Devices
@@ -141,7 +147,7 @@ impl fmt::Display for Entity {
             | Self::ApiKey(id)
             | Self::AuthKey(id)
             | Self::Webhook(id) => write!(f, "{id}"),
-            Self::Client(id) | Self::JoinToken(id) => f.write_str(id),
+            Self::Client(id) | Self::Stream(id) | Self::JoinToken(id) => f.write_str(id),
             Self::Access(user, request) => write!(f, "{user}:{request}"),
             Self::Approval(node, Approval::Device) => write!(f, "{node}:device"),
             Self::Approval(node, Approval::Identity) => write!(f, "{node}:identity"),
@@ -164,6 +170,7 @@ impl FromStr for Entity {
             "auth-key" => Self::AuthKey(number(id)?),
             "client" => Self::Client(id.to_owned()),
             "webhook" => Self::Webhook(number(id)?),
+            "stream" if id.len() <= ID_BYTES_MAX => Self::Stream(id.to_owned()),
             "join-token" if id.len() <= ID_BYTES_MAX => Self::JoinToken(id.to_owned()),
             "node" => Self::Node(NodeId(number(id)?)),
             "link" => Self::Link(UserId(number(id)?)),
@@ -198,6 +205,7 @@ impl State {
             Entity::Client(id) if self.is_federated(id) => format!("federated identity {id}"),
             Entity::Client(id) => format!("OAuth client {}", self.oauth_client(id)?.id),
             Entity::Webhook(id) => format!("webhook {}", self.webhooks.rows.get(id)?.id),
+            Entity::Stream(name) => format!("log stream {}", self.log_stream(name)?.name),
             Entity::JoinToken(id) => format!("join token {id}"),
             Entity::Node(id) => node(id)?,
             Entity::Approval(id, approval) if self.is_approved(*id, approval) => match approval {
@@ -236,6 +244,7 @@ impl State {
             Entity::User(_)
             | Entity::Client(_)
             | Entity::Webhook(_)
+            | Entity::Stream(_)
             | Entity::Node(_)
             | Entity::Approval(..)
             | Entity::Access(..)

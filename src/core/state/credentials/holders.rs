@@ -1,7 +1,7 @@
 //! Rule 5: a secret has at most the current rights of its holder.
 //!
 //! The *holder* of a credential is the person who has received its secret, or has chosen the URL of
-//! a webhook. A secret that a credential obtains has the holder of that credential. The limit is
+//! a webhook or a log stream. A secret that a credential obtains has the holder of that credential. The limit is
 //! computed from the holder's user on each use, so lifting a suspension lifts it too.
 
 mod apply;
@@ -19,7 +19,7 @@ use crate::rights::{Area, Rights};
 use crate::{Authority, Entity, State, UserRole};
 
 /// Starts of the texts of the entities that can have a holder.
-const KINDS: [&str; 5] = ["api-key:", "auth-key:", "client:", "join-token:", "webhook:"];
+const KINDS: [&str; 6] = ["api-key:", "auth-key:", "client:", "join-token:", "stream:", "webhook:"];
 /// Time after its last token for which an OAuth client counts as in use; it covers monthly jobs.
 const IN_USE: Duration = Duration::from_hours(35 * 24);
 
@@ -77,7 +77,7 @@ impl State {
             Authority::of_client_now(self, client).rights != Rights::NONE
         }));
         let effect = match credential {
-            Entity::Webhook(_) => "is paused",
+            Entity::Webhook(_) | Entity::Stream(_) => "is paused",
             Entity::Client(_) if keeps_rights => "has lost some of its rights",
             Entity::Client(_)
             | Entity::ApiKey(_)
@@ -130,7 +130,7 @@ impl State {
     pub(crate) fn needed_for(&self, credential: &Entity) -> Option<Authority> {
         let mut needed = Authority::of_entity(self, credential)?;
         // These have no scopes, so their holder must be able to create them.
-        if matches!(credential, Entity::AuthKey(_) | Entity::Webhook(_)) {
+        if matches!(credential, Entity::AuthKey(_) | Entity::Webhook(_) | Entity::Stream(_)) {
             needed.rights = Rights::write(credential.area(self));
         } else if matches!(credential, Entity::JoinToken(_)) {
             needed.rights = Rights::write(Area::Secrets);

@@ -2,8 +2,8 @@
 //! A backup therefore cannot add a credential to a tailnet, or widen one.
 
 use hydrascale_proto::state::v1::{
-    CliLoginRow, CreatorRow, DeleteOauthClient, DeleteWebhook, OauthClientRow, OauthTokenRow,
-    SignInRow, TokenKeysRow, WebhookRow,
+    CliLoginRow, CreatorRow, DeleteLogStream, DeleteOauthClient, DeleteWebhook, LogStreamRow,
+    OauthClientRow, OauthTokenRow, SignInRow, TokenKeysRow, WebhookRow,
 };
 use hydrascale_types::UserId;
 
@@ -161,6 +161,28 @@ impl Restorable for WebhookRow {
 
     fn title(&self) -> Option<String> {
         Some(format!("webhook {}", self.id))
+    }
+}
+
+impl Restorable for LogStreamRow {
+    fn find(state: &State, name: &String) -> Option<Self> {
+        state.log_stream(name).cloned()
+    }
+
+    fn merged(older: Option<Self>, newer: Option<Self>, merge: &mut Merge<'_>) -> Option<Self> {
+        merge.both(older, newer).map(|(_, new)| new)
+    }
+
+    fn restore(self, txn: &mut Txn<'_>) -> bool {
+        put_checked(self, txn)
+    }
+
+    fn remove(self, txn: &mut Txn<'_>) -> bool {
+        txn.delete_log_stream(&DeleteLogStream { name: self.name }).is_ok()
+    }
+
+    fn title(&self) -> Option<String> {
+        Some(format!("log stream {}", self.name))
     }
 }
 

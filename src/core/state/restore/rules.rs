@@ -50,6 +50,7 @@ pub(super) static RULES: [Rule; TABLE_COUNT] = [
     Rule::merged::<v1::StolenNodeRow>(),
     Rule::revocable::<v1::JournalRow>(),
     Rule::revocable::<v1::StoredProviderRow>(),
+    Rule::revocable::<v1::LogStreamRow>(),
     // Other tailnets, and short-lived credentials.
     Rule::revocable::<v1::TailnetEntry>(),
     Rule::revocable::<v1::OauthTokenRow>(),
@@ -66,6 +67,11 @@ pub(super) static RULES: [Rule; TABLE_COUNT] = [
     Rule::local::<v1::ReservedTailnetNameRow>(),
     // History, and work in progress.
     Rule::local::<v1::AuditRow>(),
+    Rule::local::<v1::LogCursorRow>(),
+    Rule::local::<v1::AccessHistoryRow>(),
+    Rule::local::<v1::AccessChangeRow>(),
+    Rule::local::<v1::ReviewRow>(),
+    Rule::local::<v1::ReviewItemRow>(),
     Rule::local::<v1::AlarmRow>(),
     Rule::local::<v1::EventRow>(),
     Rule::local::<v1::RefusedClientsRow>(),

@@ -74,6 +74,7 @@ impl Authority {
             }
             Entity::User(_)
             | Entity::Webhook(_)
+            | Entity::Stream(_)
             | Entity::JoinToken(_)
             | Entity::Approval(..)
             | Entity::Access(..)

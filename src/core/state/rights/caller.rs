@@ -183,6 +183,7 @@ impl Caller {
             Entity::ApiKey(_)
             | Entity::AuthKey(_)
             | Entity::Webhook(_)
+            | Entity::Stream(_)
             | Entity::JoinToken(_)
             | Entity::Approval(..)
             | Entity::Access(..)

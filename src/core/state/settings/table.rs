@@ -12,6 +12,7 @@ use super::definition::settings;
 use crate::PRUNE_AFTER_MIN;
 
 const MIN: u32 = FEATURE_LEVELS.min;
+const MAX: u32 = FEATURE_LEVELS.max;
 const MILLISECOND: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_mins(1);
@@ -22,6 +23,9 @@ const INACTIVITY_MIN: Duration = Duration::from_secs(66);
 // Name => field: kind(minimum) = default,
 //     key, who may set it, limit, storage, feature level;
 settings! {
+    /// Time for which the history of access and finished access reviews are kept.
+    AccessHistory => access_history: Period(Duration::from_hours(7 * 24)) = 400 * DAY,
+        "access_history.max_age", AllScope, Free, Keyed, MAX;
     /// Devices without a preference turn on automatic updates. On others, run `tailscale set --auto-update`.
     AutoUpdate => auto_update: Switch = false,
         "auto_update.enabled", SettingsScope, Free, Keyed, MIN;

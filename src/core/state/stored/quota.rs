@@ -28,6 +28,7 @@ const TOKENS_MIN: usize = 4;
 /// Tables whose growth causes no refusal, because revocations and sign-ins write to them.
 const SELF_LIMITING: &[usize] = &[
     // These evict rows, or their rows expire.
+    v1::AccessChangeRow::POSITION,
     v1::AuditRow::POSITION,
     v1::EventRow::POSITION,
     v1::JournalRow::POSITION,
@@ -40,6 +41,7 @@ const SELF_LIMITING: &[usize] = &[
     SshCheck::POSITION,
     SshApproval::POSITION,
     // These have a fixed maximum size.
+    v1::AccessHistoryRow::POSITION,
     v1::AlarmRow::POSITION,
     v1::DisabledLockRow::POSITION,
     v1::PolicyReferencesRow::POSITION,
@@ -54,6 +56,7 @@ const SELF_LIMITING: &[usize] = &[
     // These have small rows about objects that the quota has admitted.
     v1::CreatorRow::POSITION,
     v1::EphemeralTimerRow::POSITION,
+    v1::LogCursorRow::POSITION,
     v1::NodeMarksRow::POSITION,
     v1::PendingNodesRow::POSITION,
     v1::RefreshTokenRow::POSITION,

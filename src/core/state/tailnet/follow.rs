@@ -39,6 +39,7 @@ impl State {
             result
         });
         txn.announce_resplit_routers(self);
+        txn.start_history_of_new_tailnet(self);
         txn.commit(self, result)
     }
 }
@@ -76,6 +77,10 @@ impl Txn<'_> {
         let pepper = blake3::derive_key("hydrascale pepper of a further tailnet", &material);
         let tailnet = Tailnet::new(id, settings_of(entry)?, pepper);
         self.put_tailnet(tailnet);
+        if entry.is_recreated && self.keeps_history() {
+            // The IDs of the removed tailnet's records are unknown, but they are below the time in ms.
+            self.skip_audit_ids(self.now().unix_ms().unsigned_abs());
+        }
         self.reserve_names(&ReserveNames {
             base_domain: entry.base_domain.clone(),
             ..ReserveNames::default()

@@ -60,6 +60,7 @@ impl State {
     pub fn has_background_work(&self) -> bool {
         let has_events = self.webhooks.queues.values().any(|queue| !queue.is_empty());
         has_events
+            || self.log_streams.keys().any(|name| self.has_log_backlog(name))
             || !self.map_streams.is_empty()
             || !self.refresh_tokens.is_empty()
             || !self.dns_challenges.is_empty()

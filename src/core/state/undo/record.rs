@@ -53,7 +53,7 @@ impl Txn<'_> {
             }
             let last_id = self.state.journal.rows.get_max().map_or(0, |(id, _)| *id);
             let row = JournalRow {
-                id: newest_record(&self.state).saturating_mul(IDS_PER_RECORD).max(last_id + 1),
+                id: self.state.audit.last_id().saturating_mul(IDS_PER_RECORD).max(last_id + 1),
                 records: self.records_of(&change, op, before),
                 rank: self.stored_rank(self.rank),
                 kind: change.kind,
@@ -156,9 +156,9 @@ impl Txn<'_> {
         if matches!(inner(op), Op::ApproveRoutes(_)) {
             return Vec::new();
         }
-        let own = matches!(op, Op::Audited(_)).then(|| newest_record(&self.state));
+        let own = matches!(op, Op::Audited(_)).then(|| self.state.audit.last_id());
         let node = format!("node {} (", change.object_id);
-        let records = self.state.audit.after(newest_record(before)).filter(|record| {
+        let records = self.state.audit.after(before.audit.last_id()).filter(|record| {
             Some(record.id) == own
                 || record.entry.as_ref().is_some_and(|entry| entry.target.starts_with(&node))
         });
@@ -285,8 +285,4 @@ fn complete(mut change: JournalRow, before: &State, after: &State) -> Option<Jou
         _ => {}
     }
     Some(change)
-}
-
-fn newest_record(state: &State) -> u64 {
-    state.audit.before(u64::MAX).next().map_or(0, |record| record.id)
 }

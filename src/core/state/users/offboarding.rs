@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use hydrascale_proto::state::v1::{
-    ConfirmSecret, DecideServiceHost, DeleteNode, DeleteOauthClient, DeleteWebhook, ExpireApiKey,
-    ExpirePreAuthKey, OffboardUser, Refusal, RefusalCode, RevokeNodeApproval, RevokeStolen,
-    SetApprovedRoutes,
+    ConfirmSecret, DecideServiceHost, DeleteLogStream, DeleteNode, DeleteOauthClient,
+    DeleteWebhook, ExpireApiKey, ExpirePreAuthKey, OffboardUser, Refusal, RefusalCode,
+    RevokeNodeApproval, RevokeStolen, SetApprovedRoutes,
 };
 use hydrascale_types::{NodeId, UserId};
 
@@ -170,6 +170,7 @@ impl Txn<'_> {
             }
             Entity::Client(id) => self.delete_oauth_client(&DeleteOauthClient { id }),
             Entity::Webhook(id) => self.delete_webhook(&DeleteWebhook { id }),
+            Entity::Stream(name) => self.delete_log_stream(&DeleteLogStream { name }),
             Entity::JoinToken(_) => {
                 self.edit_creation(entity, |row| row.ended = true);
                 Ok(done(0))

@@ -11,7 +11,7 @@ const USER_APPROVAL: [&str; 2] = ["userNeedsApproval", "userApproved"];
 
 /// Kind, name and category. Every webhook gets the events without a category.
 #[rustfmt::skip]
-const TYPES: [(EventKind, &str, Option<&str>); 30] = [
+const TYPES: [(EventKind, &str, Option<&str>); 31] = [
     (Test, "test", None),
     (EventsDropped, "eventsDropped", None),
     (WebhookUpdated, "webhookUpdated", None),
@@ -42,6 +42,7 @@ const TYPES: [(EventKind, &str, Option<&str>); 30] = [
     (AccessApproved, "accessApproved", Some(MANAGEMENT)),
     (AccessDenied, "accessDenied", Some(MANAGEMENT)),
     (AccessEnded, "accessEnded", Some(MANAGEMENT)),
+    (AccessReviewOverdue, "accessReviewOverdue", Some(MANAGEMENT)),
 ];
 
 /// Returns the `type` of an event in Tailscale's payload.

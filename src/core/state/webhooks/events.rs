@@ -53,6 +53,13 @@ impl Txn<'_> {
         }
     }
 
+    /// Queues an event that no difference between two states shows.
+    pub(crate) fn queue_event(&mut self, event: &EventRow) {
+        let webhooks = self.state.webhooks.iter().filter(|row| is_subscribed(row, event.kind()));
+        let ids = Vec::from_iter(webhooks.map(|webhook| webhook.id));
+        self.enqueue(event, &ids);
+    }
+
     fn derive_events(&self, before: &State) -> Vec<EventRow> {
         let after = &self.state;
         let mut events = webhook_events(before, after);

@@ -47,7 +47,10 @@ fn a_revocation_continues_in_a_cluster_that_is_restored_from_a_backup() {
     cluster.ok(ACME, v1::RevokeStolen { credential: format!("auth-key:{key}"), with_nodes: true });
 
     let mut rows = BTreeMap::from_iter(cluster.tailnets.rows().map(|row| (row.key, row.value)));
-    for write in cluster.tailnets.prepare_new_cluster(Duration::from_secs(60)) {
+    for write in cluster
+        .tailnets
+        .prepare_new_cluster(hydrascale_state::testing::START, Duration::from_secs(60))
+    {
         match write {
             RowWrite::Put(row) => rows.insert(row.key, row.value),
             RowWrite::Delete(key) => rows.remove(&key),

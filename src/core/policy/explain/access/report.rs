@@ -4,11 +4,14 @@
 //! each selected permit, and `rows` describes their access. A report is complete or is refused.
 
 mod holders;
+mod period;
+mod review;
 mod rows;
 mod selection;
 mod types;
 
 use std::cell::OnceCell;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hydrascale_state::State;
@@ -16,6 +19,8 @@ use hydrascale_types::{Meter, Timestamp};
 
 use self::holders::Holders;
 pub(super) use self::holders::includes_everyone;
+pub use self::period::{PeriodReport, PeriodRow, complete_since, past_report, period_report};
+pub use self::review::{Removal, Reviewed};
 use self::rows::{Rows, SelectedPermit};
 use self::selection::Selection;
 pub use self::types::{AccessReport, HolderKind, ReportError, ReportQuery, ReportRow, Tenure};
@@ -23,6 +28,8 @@ use super::hosts::{HostResolver, active_nodes};
 use super::permits::{LOOKUP_STEPS, Permit};
 use super::region::{Hosts, Set as _};
 use crate::engine::Engine;
+use crate::plan::term::TermNo;
+use crate::sets::node_set::NodeSet;
 
 /// Maximum work of a report: a few seconds.
 const STEPS_MAX: u64 = 50_000_000;
@@ -68,17 +75,38 @@ fn report(
     now: Timestamp,
 ) -> Result<AccessReport, ReportError> {
     let steps = Meter::new("report_steps", STEPS_MAX);
-    let at = state.effective_now(now);
-    let active = active_nodes(engine, state, now);
-    let mut resolver = HostResolver::new(engine, active.clone(), &steps);
+    let found = evaluate(engine, state, selection, active_nodes(engine, state, now), &steps)?;
+    let warnings = Vec::from_iter(found.is_unreachable.then(|| UNREACHABLE.to_owned()));
+    Ok(AccessReport { at: state.effective_now(now), rows: found.rows, warnings })
+}
+
+struct Evaluation {
+    rows: Vec<ReportRow>,
+    /// Selected sources of the rules that open a part of the destination.
+    sources: Vec<TermNo>,
+    is_unreachable: bool,
+}
+
+fn evaluate(
+    engine: &Engine,
+    state: &State,
+    selection: &Selection,
+    active: NodeSet,
+    steps: &Meter,
+) -> Result<Evaluation, ReportError> {
+    let mut resolver = HostResolver::new(engine, active.clone(), steps);
     let wanted = match &selection.destination {
         Some((_, hosts)) => resolver.all().intersection(hosts),
         None => resolver.all(),
     };
-    let permits = selected_permits(engine, selection, &wanted, &mut resolver, &steps);
-    let mut holders = Holders::new(engine, state, selection, active, &steps);
-    holders.grant_requests(permits.iter().flat_map(|selected| &selected.sources).copied())?;
-    let mut rows = Rows::new(engine, state, selection, &wanted.nodes, &steps);
+    let permits = selected_permits(engine, selection, &wanted, &mut resolver, steps);
+    let sources =
+        BTreeSet::from_iter(permits.iter().flat_map(|selected| &selected.sources).copied());
+    let mut holders = Holders::new(engine, state, selection, active, steps);
+    if !selection.is_brief {
+        holders.grant_requests(sources.iter().copied())?;
+    }
+    let mut rows = Rows::new(engine, state, selection, &wanted.nodes, steps);
     for selected in &permits {
         for term in &selected.sources {
             let [sources, reached] = resolver.connected(&selected.permit, *term, &selected.hosts);
@@ -87,8 +115,7 @@ fn report(
     }
     steps.charge(0, REPORT)?;
     let is_unreachable = selection.destination.is_some() && wanted.is_empty();
-    let warnings = Vec::from_iter(is_unreachable.then(|| UNREACHABLE.to_owned()));
-    Ok(AccessReport { at, rows: rows.finish(), warnings })
+    Ok(Evaluation { rows: rows.finish(), sources: Vec::from_iter(sources), is_unreachable })
 }
 
 /// Returns the permits that concern a selection. The list is incomplete if `steps` is exceeded.

@@ -240,6 +240,7 @@ impl Txn<'_> {
             }
             Entity::User(_)
             | Entity::Webhook(_)
+            | Entity::Stream(_)
             | Entity::JoinToken(_)
             | Entity::Approval(..)
             | Entity::Access(..)

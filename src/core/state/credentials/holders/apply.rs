@@ -90,6 +90,8 @@ impl Txn<'_> {
                     ..Default::default()
                 })?;
             }
+            // Its secret belongs to the receiver.
+            Entity::Stream(_) => {}
             Entity::AuthKey(id) => {
                 let key = PreAuthKey::clone(self.state.pre_auth_key(*id).ok_or_else(refused)?);
                 let lacks_tags = self.authority().tags().is_some()
@@ -136,6 +138,7 @@ fn issued(op: &Op, done: &Done) -> Option<Entity> {
             Some(Entity::Client(update.id.clone()))
         }
         Op::CreateWebhook(_) => Some(Entity::Webhook(done.id)),
+        Op::PutLogStream(put) => Some(Entity::Stream(put.name.clone())),
         Op::RecordJoinToken(token) => Some(Entity::JoinToken(token.id.clone())),
         Op::TakeOverCredential(take_over) => take_over.credential.parse().ok(),
         _ => None,
@@ -143,5 +146,5 @@ fn issued(op: &Op, done: &Done) -> Option<Entity> {
 }
 
 const fn is_replacement(op: &Op) -> bool {
-    matches!(op, Op::RotateClientSecret(_) | Op::TakeOverCredential(_))
+    matches!(op, Op::RotateClientSecret(_) | Op::TakeOverCredential(_) | Op::PutLogStream(_))
 }

@@ -208,7 +208,7 @@ impl Txn<'_> {
         Ok(done(id))
     }
 
-    fn decider(&self) -> String {
+    pub(crate) fn decider(&self) -> String {
         let person = self.authority().person().and_then(|id| self.state.user(id));
         let actor = || self.caller.as_ref().map(|caller| caller.actor.clone());
         storable_text(&person.map(|person| person.login_name()).or_else(actor).unwrap_or_default())

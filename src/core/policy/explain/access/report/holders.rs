@@ -63,14 +63,13 @@ impl<'a> Holders<'a> {
         active: NodeSet,
         steps: &'a Meter,
     ) -> Self {
-        let (mut users, nodes) = match selection.user {
+        let one = selection.user.map(|user| BTreeSet::from([Holder::User(user)]));
+        let (mut users, nodes) = match selection.only.as_ref().or(one.as_ref()) {
             _ if selection.omits_members => (BTreeSet::new(), NodeSet::default()),
-            Some(user) => {
-                let owned = NodeSet::of(engine.table.owned(user).iter().copied());
-                (BTreeSet::from([user]), owned.intersection(&active))
-            }
+            Some(holders) => users_and_nodes(holders, &engine.table, &active),
             None => (state.users().map(|user| user.id).collect(), active),
         };
+        let nodes = if selection.ignores_devices { NodeSet::default() } else { nodes };
         users.retain(|user| !state.is_suspended(Some(*user)));
         Self { engine, state, selection, steps, nodes, users, granted: engine.table.clone() }
     }
@@ -107,7 +106,8 @@ impl<'a> Holders<'a> {
             return BTreeMap::new();
         };
         let mut holders = self.members(selector, &hosts.nodes, &self.engine.table);
-        if matches!(selector, Selector::Group(name) if self.state.requestable_group(name).is_some())
+        if !self.selection.is_brief
+            && matches!(selector, Selector::Group(name) if self.state.requestable_group(name).is_some())
         {
             let names = &self.engine.document().names;
             let defined = postures.iter().filter_map(|name| names.postures.get(name));
@@ -120,6 +120,9 @@ impl<'a> Holders<'a> {
             {
                 holders.entry(holder).or_insert(Membership { nodes, needs_request: true });
             }
+        }
+        if self.selection.only.is_some() {
+            return holders;
         }
         if self.selection.group.is_some() {
             holders.insert(Holder::Group, Membership::default());
@@ -178,6 +181,30 @@ impl<'a> Holders<'a> {
         people.retain(|user| self.users.contains(user));
         people
     }
+}
+
+/// Returns the users among some holders, and the active nodes of all of them.
+fn users_and_nodes(
+    holders: &BTreeSet<Holder>,
+    table: &NodeTable,
+    active: &NodeSet,
+) -> (BTreeSet<UserId>, NodeSet) {
+    let (mut users, mut nodes) = (BTreeSet::new(), Vec::new());
+    for holder in holders {
+        match holder {
+            Holder::User(id) => {
+                users.insert(*id);
+                nodes.extend_from_slice(table.owned(*id));
+            }
+            Holder::Node(id) => {
+                let is_tagged =
+                    |index: &usize| table.node(*index).is_some_and(|node| node.is_tagged());
+                nodes.extend(table.index(*id).filter(is_tagged));
+            }
+            Holder::Group | Holder::Subnets(_) => {}
+        }
+    }
+    (users, NodeSet::of(nodes).intersection(active))
 }
 
 /// Returns true if a selector would include the next node of every user.

@@ -27,7 +27,7 @@ use crate::sets::address_set::AddressSet;
 use crate::sets::node_set::NodeSet;
 
 /// Maximum memory of the rows, enough for about 250,000.
-const BYTES_MAX: u64 = 256 << 20;
+pub(super) const BYTES_MAX: u64 = 256 << 20;
 /// Maximum number of nodes whose names are repeated in the rows of all holders of a rule.
 const REPEATED_NODES_MAX: usize = 5;
 
@@ -54,8 +54,8 @@ pub(super) struct Rows<'a> {
     /// Hosts at which each holder has, or may request, the port of SSH.
     ssh_ports: BTreeMap<Holder, Vec<Arc<Hosts>>>,
     /// Nodes that run Tailscale SSH.
-    ssh_servers: NodeSet,
-    exit_node_peers: NodeSet,
+    ssh_servers: OnceCell<NodeSet>,
+    exit_node_peers: OnceCell<NodeSet>,
     list: Vec<ReportRow>,
 }
 
@@ -76,8 +76,8 @@ impl<'a> Rows<'a> {
             bytes: Meter::new("report_bytes", BYTES_MAX),
             spellings: Spellings::of(engine.document()),
             ssh_ports: BTreeMap::new(),
-            ssh_servers: engine.ssh_servers(state),
-            exit_node_peers: engine.exit_node_peers(),
+            ssh_servers: OnceCell::new(),
+            exit_node_peers: OnceCell::new(),
             list: Vec::new(),
         }
     }
@@ -100,7 +100,8 @@ impl<'a> Rows<'a> {
         let common = self.describe_rule(selected, source, postures);
         self.bytes.charge(row_bytes(&common), REPORT)?;
         let is_shared = permit.destination.owners() == Owners::Any;
-        let shared_names = is_shared.then(|| self.host_names(permit, reached));
+        let has_details = !self.selection.is_brief;
+        let shared_names = (is_shared && has_details).then(|| self.host_names(permit, reached));
         let opens_ssh =
             permit.ports.iter().any(|open| Connection::SSH.is_within(open.protocol, &open.ports));
         for (holder, membership) in holders {
@@ -108,12 +109,14 @@ impl<'a> Rows<'a> {
                 continue;
             };
             let mut row = ReportRow { devices, ..common.clone() };
-            if self.selection.group.is_none() || *holder == Holder::Group {
+            if has_details && (self.selection.group.is_none() || *holder == Holder::Group) {
                 row.hosts = shared_names.clone().unwrap_or_else(|| self.host_names(permit, &hosts));
             }
             self.describe_holder(&mut row, holder);
             self.describe_tenure(&mut row, holder, source, membership);
-            if selected.needs_exit_node && self.lacks_exit_node(membership) {
+            if !has_details {
+                row.devices.clear();
+            } else if selected.needs_exit_node && self.lacks_exit_node(membership) {
                 row.notes.push("no rule allows an exit node".to_owned());
             }
             if !self.describe_login(&mut row, holder, permit, &hosts) {
@@ -131,15 +134,10 @@ impl<'a> Rows<'a> {
     }
 
     pub(super) fn finish(mut self) -> Vec<ReportRow> {
-        let mut ids: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        for row in self.list.iter().filter(|row| row.kind == HolderKind::User) {
-            ids.entry(row.name.clone()).or_default().insert(row.id.clone());
+        if self.selection.is_brief {
+            return self.list;
         }
-        for row in self.list.iter_mut().filter(|row| row.kind == HolderKind::User) {
-            if ids.get(&row.name).is_some_and(|same| same.len() > 1) {
-                row.name = format!("{} (ID {})", row.name, row.id);
-            }
-        }
+        mark_namesakes(self.list.iter_mut());
         self.list.sort_by_cached_key(|row| (row.kind, row.name.clone()));
         self.list
     }
@@ -177,8 +175,8 @@ impl<'a> Rows<'a> {
     /// Judges only present access: a request or a login can add an exit node.
     fn lacks_exit_node(&self, membership: &Membership) -> bool {
         let exit_nodes = &self.engine.table.approved_routes.exit_nodes;
-        let has_one =
-            |index: &usize| self.exit_node_peers.contains(*index) || exit_nodes.contains(*index);
+        let peers = self.exit_node_peers.get_or_init(|| self.engine.exit_node_peers());
+        let has_one = |index: &usize| peers.contains(*index) || exit_nodes.contains(*index);
         !membership.needs_request
             && !membership.nodes.is_empty()
             && !membership.nodes.iter().any(has_one)
@@ -219,7 +217,7 @@ impl<'a> Rows<'a> {
             Holder::Node(id) => (HolderKind::Node, id.to_string(), self.node_name(*id)),
             Holder::Subnets(subnets) => (HolderKind::Subnet, String::new(), subnets.clone()),
         };
-        if row.kind == HolderKind::User && row.devices.is_empty() {
+        if row.kind == HolderKind::User && row.devices.is_empty() && !self.selection.is_brief {
             row.notes.push("no active device".to_owned());
         }
     }
@@ -272,6 +270,9 @@ impl<'a> Rows<'a> {
         let own = self.user(holder).and_then(|user| login.localpart(&self.engine.table, user.id));
         row.ssh_users.retain(|user| localpart_domain(user).is_none());
         row.ssh_users.extend(own.map(str::to_owned));
+        if self.selection.is_brief {
+            return !row.ssh_users.is_empty();
+        }
         let opened = self.ssh_ports.get(holder).map_or(&[][..], Vec::as_slice);
         self.steps.add(opened.len() * (1 + hosts.nodes.words().len() / 8));
         // The report on a group does not read the other rules of its members.
@@ -280,7 +281,11 @@ impl<'a> Rows<'a> {
         {
             row.notes.push("port 22 is closed".to_owned());
         }
-        if !self.ssh_servers.intersects(&hosts.nodes) {
+        if !self
+            .ssh_servers
+            .get_or_init(|| self.engine.ssh_servers(self.state))
+            .intersects(&hosts.nodes)
+        {
             row.notes.push("Tailscale SSH is off".to_owned());
         }
         !row.ssh_users.is_empty()
@@ -339,7 +344,20 @@ impl<'a> Rows<'a> {
     }
 }
 
-fn row_bytes(row: &ReportRow) -> usize {
+/// Adds the ID to the name of each user who shares it with another.
+pub(super) fn mark_namesakes<'a>(rows: impl Iterator<Item = &'a mut ReportRow>) {
+    let mut by_name: BTreeMap<String, Vec<&mut ReportRow>> = BTreeMap::new();
+    for row in rows.filter(|row| row.kind == HolderKind::User) {
+        by_name.entry(row.name.clone()).or_default().push(row);
+    }
+    let shared =
+        by_name.into_values().filter(|rows| rows.windows(2).any(|pair| pair[0].id != pair[1].id));
+    for row in shared.flatten() {
+        row.name = format!("{} (ID {})", row.name, row.id);
+    }
+}
+
+pub(super) fn row_bytes(row: &ReportRow) -> usize {
     let lists = [&row.devices, &row.hosts, &row.ports, &row.ssh_users, &row.notes, &row.approvers];
     let texts = lists.into_iter().flatten().chain([&row.name, &row.source, &row.destination]);
     size_of::<ReportRow>() + strings_bytes(texts)

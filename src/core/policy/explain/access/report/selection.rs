@@ -1,10 +1,13 @@
 //! Resolution of the names in the query of a report.
 
+use std::collections::BTreeSet;
+
 use hydrascale_state::State;
 use hydrascale_types::UserId;
 
 use super::super::permits::{Permit, named_term};
 use super::super::region::Hosts;
+use super::holders::Holder;
 use super::{ReportError, ReportQuery};
 use crate::engine::Engine;
 use crate::explain::reference::{only_node, only_user};
@@ -25,6 +28,12 @@ pub(super) struct Selection {
     pub(super) group: Option<String>,
     /// True if only the group itself is listed.
     pub(super) omits_members: bool,
+    /// The only users and tagged nodes to list.
+    pub(super) only: Option<BTreeSet<Holder>>,
+    /// True to leave out requestable access, the names of hosts, and notes about devices.
+    pub(super) is_brief: bool,
+    /// True to list people as if they had no device yet, and no tagged nodes.
+    pub(super) ignores_devices: bool,
 }
 
 impl Selection {
@@ -51,7 +60,7 @@ impl Selection {
             connection,
             user: query.user.as_deref().map(|name| find_user(state, name)).transpose()?,
             group: query.group.as_deref().map(|name| find_group(engine, name)).transpose()?,
-            omits_members: false,
+            ..Self::default()
         })
     }
 
@@ -79,7 +88,7 @@ impl Selection {
 }
 
 /// Finds a user as the command line does, or else by the identity at a provider, as a rule can.
-fn find_user(state: &State, text: &str) -> Result<UserId, ExplainErrorReason> {
+pub(super) fn find_user(state: &State, text: &str) -> Result<UserId, ExplainErrorReason> {
     let by_identity = || state.user_by_provider_id(local_name(text));
     let user = only_user(text, state.users())?.or_else(by_identity);
     user.map(|user| user.id).ok_or_else(|| ExplainErrorReason::NoUser(text.to_owned()))

@@ -105,8 +105,27 @@ pub enum ReportError {
     #[error(transparent)]
     Query(#[from] ExplainErrorReason),
     /// The report exceeds a cost limit.
-    #[error("{0}; narrow it with a destination, a port, a user or a group")]
+    #[error("{0}; narrow it with a destination, a port, a user, a group or a shorter period")]
     TooLarge(LimitExceeded),
+    /// The cluster has not reached the feature level that keeps a history.
+    #[error(
+        "there is no history of access yet: it starts when the upgrade of the cluster is finished"
+    )]
+    NoHistory,
+    /// The query is about a time before the start of the history.
+    #[error("the history of access starts at {0}: choose a later time")]
+    BeforeHistory(Timestamp),
+    /// The subject of a review has no supported form.
+    #[error(
+        "cannot review {0:.80}: name a group, a tag or a role, such as group:ops, tag:db or role:admin"
+    )]
+    Subject(String),
+}
+
+impl ReportError {
+    pub(super) fn unknown(name: &str) -> Self {
+        Self::Query(ExplainErrorReason::NotInPolicy(name.to_owned()))
+    }
 }
 
 impl From<LimitExceeded> for ReportError {
