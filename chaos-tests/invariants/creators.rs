@@ -38,7 +38,8 @@ pub(crate) fn check_rows(state: &State, found: &mut Vec<Violation>) {
         .chain(state.api_keys().map(|key| Entity::ApiKey(key.id)))
         .chain(state.pre_auth_keys().map(|key| Entity::AuthKey(key.id)))
         .chain(state.oauth_clients().map(|client| Entity::Client(client.id.clone())))
-        .chain(state.webhooks().iter().map(|webhook| Entity::Webhook(webhook.id)));
+        .chain(state.webhooks().iter().map(|webhook| Entity::Webhook(webhook.id)))
+        .chain(state.log_streams().map(|stream| Entity::Stream(stream.name.clone())));
     for entity in entities {
         let has_row = rows.contains(&entity.to_string());
         require!(found, References, has_row, "{entity} has no creator");

@@ -18,19 +18,21 @@ const REQUEST_ID: Parameter = path("requestId", Id, "");
 const REASON: Parameter =
     query("reason", Text, "Reason for the decision, for the audit log; at most 100 bytes.");
 
+pub(crate) const REPORT_FILTERS: [Parameter; 4] = [
+    query(
+        "destination",
+        Text,
+        "Node, tag, address, subnet, host, service or internet; may end in :PORT.",
+    ),
+    query("user", Text, "Only the access of the user with this name, email address or ID."),
+    query("group", Text, "Only the access that this group gives."),
+    query("proto", Text, "IP protocol."),
+];
+
 pub const GET_ACCESS_REPORT: Endpoint<NoBody, ReportResponse> =
     Endpoint::v1(Get, "/access/report", Read(Policy), "access.report")
         .openapi("getAccessReport", "List the people and tagged nodes that have access")
-        .parameters(&[
-            query(
-                "destination",
-                Text,
-                "Node, tag, address, subnet, host, service or internet; may end in :PORT.",
-            ),
-            query("user", Text, "Only the access of the user with this name, email address or ID."),
-            query("group", Text, "Only the access that this group gives."),
-            query("proto", Text, "IP protocol."),
-        ])
+        .parameters(&REPORT_FILTERS)
         .expensive();
 
 pub const LIST_REQUESTABLE_GROUPS: Endpoint<NoBody, RequestableGroups> =

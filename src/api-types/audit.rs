@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 
 use crate::Method::Get;
 use crate::Permission::Read;
-use crate::parameter::Kind::{Count, DateTime, Id, OneOf, Text};
+use crate::parameter::Kind::{Count, DateTime, Flag, Id, OneOf, Text};
 use crate::parameter::query;
 use crate::{Endpoint, NoBody};
 
@@ -28,6 +28,7 @@ pub const LIST_AUDIT_RECORDS: Endpoint<NoBody, RecordsResponse> =
             query("since", DateTime, "Time of the oldest record."),
             query("until", DateTime, "Time of the newest record."),
             query("source", Text, "IP address of the caller."),
+            query("routine", Flag, "False leaves out the successes of scheduled work, such as backups."),
             query("before", Id, "Value of next in the previous page."),
             query("after", Id, "Lists the records after this id instead, oldest first."),
             query("limit", Count, "Size of the page: 100 by default, at most 1000."),

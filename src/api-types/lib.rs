@@ -9,6 +9,7 @@
 )]
 
 pub mod access;
+pub mod access_history;
 pub mod apikeys;
 pub mod audit;
 pub mod certificate;
@@ -23,6 +24,7 @@ pub mod health;
 mod id;
 pub mod inventory;
 mod json;
+pub mod log_streams;
 pub mod logins;
 pub mod member;
 pub mod migration;
@@ -34,6 +36,7 @@ pub mod preauthkeys;
 pub mod readable;
 pub mod reservations;
 pub mod restore;
+pub mod reviews;
 mod schema;
 pub mod session;
 pub mod settings;

@@ -369,7 +369,7 @@ struct AccessReport {
 /// Access of one holder through one source and one destination of a rule.
 #[derive(ToSchema)]
 #[schema(rename_all = "camelCase")]
-struct AccessReportRow {
+pub(crate) struct AccessReportRow {
     /// `user`, `node`, `subnet` or `group`.
     kind: String,
     /// ID of the user or node.

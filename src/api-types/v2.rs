@@ -3,6 +3,7 @@
 pub mod devices;
 pub mod dns;
 pub mod keys;
+pub mod log_streams;
 pub mod policy;
 pub mod posture;
 pub mod services;

@@ -51,6 +51,7 @@ enum Object {
     Service,
     ServiceHost,
     Access,
+    Review,
 }
 
 /// Returns the object of an event and the end of its message.
@@ -86,6 +87,7 @@ const fn describe(kind: EventKind) -> (Object, &'static str) {
         AccessApproved => (Object::Access, "was granted"),
         AccessDenied => (Object::Access, "was denied"),
         AccessEnded => (Object::Access, "no longer has access to, or a pending request for,"),
+        AccessReviewOverdue => (Object::Review, "is overdue"),
     }
 }
 
@@ -93,7 +95,7 @@ const fn describe(kind: EventKind) -> (Object, &'static str) {
 pub const fn revealed_area(kind: EventKind) -> Area {
     match describe(kind).0 {
         Object::None | Object::Gap | Object::Webhook => Area::Webhooks,
-        Object::Policy | Object::Access => Area::Policy,
+        Object::Policy | Object::Access | Object::Review => Area::Policy,
         Object::Node => Area::Devices,
         Object::User => Area::Users,
         Object::Service | Object::ServiceHost => Area::Services,
@@ -171,6 +173,7 @@ impl Names {
             Object::Gap => return json!({ "count": event.object_id }),
             Object::Webhook => ("v2/webhooks", json!({ "endpointId": id })),
             Object::Policy => ("v1/policy/history", json!({})),
+            Object::Review => ("v1/access/review", json!({ "reviewID": id, "review": event.name })),
             Object::User => ("v2/users", json!({ "userID": id, "user": event.name })),
             Object::Node => {
                 let name = self.node_name(event);
@@ -224,6 +227,7 @@ impl Names {
             (Object::Webhook, text) => format!("Webhook {} {text}", event.object_id),
             (Object::Node, text) => format!("Node {} {text}", quote(&self.node_name(event))),
             (Object::User, text) => format!("User {} {text}", quote(&event.name)),
+            (Object::Review, text) => format!("Access review {} {text}", quote(&event.name)),
             (Object::Service, text) => format!("Service {} {text}", quote(&event.service)),
             (Object::Access, text) => self.access_message(event, text, quote),
             (Object::ServiceHost, text) => {

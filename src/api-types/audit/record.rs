@@ -2,7 +2,7 @@
 
 use data_encoding::HEXLOWER;
 use hydrascale_proto::state::v1::{AuditChange, AuditEntry, AuditRow};
-use hydrascale_state::{AuditChain, audit_hash};
+use hydrascale_state::{AUDIT_SKIP_ACTION, AuditChain, audit_hash};
 use hydrascale_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -101,6 +101,13 @@ impl AuditRecord {
             previous_hash: HEXLOWER.encode(&row.previous_hash),
             hash: HEXLOWER.encode(&row.hash),
         }
+    }
+
+    /// Returns the ID of the record that the cluster wrote before this one. A restore skips IDs.
+    pub fn previous_id(&self) -> u64 {
+        let skip = self.changes.first().filter(|_| self.action == AUDIT_SKIP_ACTION);
+        let stated = skip.and_then(|change| change.before.parse().ok());
+        stated.unwrap_or_else(|| self.id.parse::<u64>().unwrap_or_default().saturating_sub(1))
     }
 
     /// Returns the stored row; `None` if no row has this form and this hash.

@@ -63,8 +63,8 @@ impl Verifier {
         let row = record.to_row().ok_or_else(|| VerifyError::Edited(record.id.clone()))?;
         match std::mem::replace(&mut self.last_id, row.id) {
             last if row.id <= last => return Err(VerifyError::Order(row.id)),
-            last if row.id - last > 1 => self.gap = Some((last, row.id)),
-            _ => {}
+            last if last == record.previous_id() => {}
+            last => self.gap = Some((last, row.id)),
         }
         if record.action == AUDIT_TRIM_ACTION {
             let start =

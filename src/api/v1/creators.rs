@@ -232,6 +232,7 @@ const fn noun(entity: &Entity) -> &'static str {
         Entity::AuthKey(_) => "pre-auth key",
         Entity::Client(_) => "OAuth client",
         Entity::Webhook(_) => "webhook",
+        Entity::Stream(_) => "log stream",
         Entity::JoinToken(_) => "join token",
         Entity::Node(_) => "node",
         Entity::Approval(..) => "approval",
@@ -352,6 +353,7 @@ fn details(state: &State, entity: &Entity) -> Option<String> {
             ("", node.user_id, [&node.tags, &[]])
         }
         Entity::Webhook(_)
+        | Entity::Stream(_)
         | Entity::JoinToken(_)
         | Entity::Approval(..)
         | Entity::Access(..)

@@ -160,12 +160,15 @@ pub(super) async fn take_over(
     call.set_target(render(&state, &entity, call.now()).name);
     let (key, secret) = if let Entity::Webhook(id) = entity {
         replacement_secret(&call, id)?
+    } else if matches!(entity, Entity::Stream(_)) {
+        // The secret of a stream belongs to its receiver.
+        Default::default()
     } else {
         let ((kind, prefix), pepper) =
             public_part(&state, &entity).zip(state.secret_pepper()).ok_or_else(|| {
                 let detail = format!(
-                    "{entity} cannot be taken over: name an OAuth client, a webhook, a pre-auth \
-                     key or an API key that still exists"
+                    "{entity} cannot be taken over: name an OAuth client, a webhook, a log \
+                     stream, a pre-auth key or an API key that still exists"
                 );
                 ApiError::bad_request(detail).at("path.entity")
             })?;
@@ -183,6 +186,7 @@ fn public_part<'a>(state: &'a State, entity: &Entity) -> Option<(SecretKind, &'a
         Entity::AuthKey(id) => Some((SecretKind::PreAuthKey, &state.pre_auth_key(*id)?.prefix)),
         Entity::Client(id) => Some((SecretKind::OauthClient, &state.oauth_client(id)?.id)),
         Entity::Webhook(_)
+        | Entity::Stream(_)
         | Entity::JoinToken(_)
         | Entity::User(_)
         | Entity::Node(_)

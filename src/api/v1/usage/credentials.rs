@@ -3,7 +3,7 @@
 use hydrascale_api_types::NoBody;
 use hydrascale_api_types::cluster::JoinTokens;
 use hydrascale_api_types::usage::{CredentialJson, CredentialList, Usage};
-use hydrascale_proto::state::v1::{OauthClientRow, WebhookRow};
+use hydrascale_proto::state::v1::{LogStreamRow, OauthClientRow, WebhookRow};
 use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::{ApiKey, Entity, PreAuthKey, State, is_owner_scope};
 use hydrascale_types::{Timestamp, UserId};
@@ -57,10 +57,13 @@ impl View<'_> {
             state.oauth_clients().filter(|client| is_listed(Entity::Client(client.id.clone())));
         let webhooks =
             state.webhooks().iter().filter(|webhook| is_listed(Entity::Webhook(webhook.id)));
+        let streams =
+            state.log_streams().filter(|stream| is_listed(Entity::Stream(stream.name.clone())));
         (api_keys.map(|key| self.api_key(key)))
             .chain(auth_keys.map(|key| self.auth_key(key)))
             .chain(clients.map(|client| self.client(client)))
             .chain(webhooks.map(|webhook| self.webhook(webhook)))
+            .chain(streams.map(|stream| self.log_stream(stream)))
             .collect()
     }
 
@@ -152,6 +155,24 @@ impl View<'_> {
             rights: unless_stopped("receive events".to_owned(), is_stopped),
             usage: Usage {
                 created_at: Some(Timestamp::from_unix_ms(webhook.created_at_ms)),
+                last_used: None,
+                unknown_before: Some(self.now),
+            },
+            expiration: None,
+        }
+    }
+
+    fn log_stream(&self, stream: &LogStreamRow) -> CredentialJson {
+        let entity = Entity::Stream(stream.name.clone());
+        let is_stopped = self.state.exceeds_holder(&entity);
+        CredentialJson {
+            id: entity.to_string(),
+            kind: "log stream".to_owned(),
+            description: stream.summary.clone(),
+            owner: self.owner(&entity, None),
+            rights: unless_stopped("receive the audit log".to_owned(), is_stopped),
+            usage: Usage {
+                created_at: Some(Timestamp::from_unix_ms(stream.created_at_ms)),
                 last_used: None,
                 unknown_before: Some(self.now),
             },
