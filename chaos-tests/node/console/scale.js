@@ -64,7 +64,9 @@ module.exports = async (session) => {
   await admin.see('111 of 10,000 nodes');
   await profile('a step of filtering', page, () => page.evaluate(type, QUERY), QUERY.length);
 
-  const hasChange = async (reply) => reply.url().endsWith('/inventory') && (await reply.text()).includes('renamed');
+  // A read that follows a probe has a query.
+  const hasChange = async (reply) =>
+    new URL(reply.url()).pathname.endsWith('/inventory') && (await reply.text()).includes('renamed');
   const [response] = await Promise.all([page.waitForResponse(hasChange), administer('nodes rename -i 5000 renamed')]);
   const [sent, received] = [response.request().postData().length, (await response.body()).length];
   await ask({ measured: ['one change among 10,000 nodes', `${sent} bytes sent, ${received} received`] });
