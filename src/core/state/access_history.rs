@@ -87,9 +87,17 @@ impl AccessHistory {
         self.changes.range(ChangeKey(track, 0)..=ChangeKey(track, u64::MAX)).map(|(_, row)| &**row)
     }
 
+    /// Returns the changes of all tracks.
+    fn newest_first(&self) -> impl Iterator<Item = &AccessChangeRow> {
+        let mut tracks = TRACKS.map(|track| self.track(track).rev().peekable());
+        std::iter::from_fn(move || {
+            let heads = tracks.iter_mut().filter_map(|rows| Some((rows.peek()?.id, rows)));
+            heads.max_by_key(|(id, _)| *id)?.1.next()
+        })
+    }
+
     fn next_id(&self) -> u64 {
-        let newest = TRACKS.iter().filter_map(|track| self.track(*track).next_back());
-        newest.map(|row| row.id).max().unwrap_or(0) + 1
+        self.newest_first().next().map_or(0, |row| row.id) + 1
     }
 }
 

@@ -58,8 +58,8 @@ impl Txn<'_> {
             name: op.name.clone(),
             encrypted_destination: op.encrypted_destination.to_vec().into(),
             summary: op.summary.clone(),
-            created_at_ms: old.map_or(self.now().unix_ms(), |old| old.created_at_ms),
-            start_id: old.map_or(self.state.audit.last_id(), |old| old.start_id),
+            created_at_ms: old.map_or_else(|| self.now().unix_ms(), |old| old.created_at_ms),
+            start_id: old.map_or_else(|| self.state.audit.last_id(), |old| old.start_id),
         });
         self.record_creation(&Entity::Stream(op.name.clone()), None);
         Ok(done(0))

@@ -161,9 +161,11 @@ impl Replay {
 
     fn write_tailnet(&mut self) {
         let inputs = &self.inputs.tailnet;
-        let mut settings = Settings::default();
-        settings.ipv4_prefix = inputs.ipv4_prefix.parse().ok();
-        settings.ipv6_prefix = inputs.ipv6_prefix.parse().ok();
+        let settings = Settings {
+            ipv4_prefix: inputs.ipv4_prefix.parse().ok(),
+            ipv6_prefix: inputs.ipv6_prefix.parse().ok(),
+            ..Settings::default()
+        };
         Tailnet::store(
             &mut self.state,
             (),

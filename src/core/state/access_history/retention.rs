@@ -99,11 +99,29 @@ impl Txn<'_> {
         self.put(extent);
     }
 
+    /// Gives the time `to` to everything that is dated later, so that times grow with the IDs.
+    pub(crate) fn move_history_back(&mut self, to: Timestamp) {
+        let Some(mut extent) = self.state.access_history.extent.as_deref().cloned() else { return };
+        let to_ms = to.unix_ms();
+        let history = self.state.access_history.clone();
+        for row in history.newest_first().take_while(|row| row.at_ms > to_ms) {
+            self.put(AccessChangeRow { at_ms: to_ms, ..row.clone() });
+        }
+        let gaps = extent.gaps.iter_mut().flat_map(|gap| [&mut gap.from_ms, &mut gap.until_ms]);
+        for ms in gaps.chain(&mut extent.evicted_until_ms).chain([&mut extent.since_ms]) {
+            *ms = to_ms.min(*ms);
+        }
+        for node in extent.stand_ins.iter_mut().filter_map(|stand_in| stand_in.inputs.as_mut()) {
+            node.expires_at_ms = node.expires_at_ms.min(Some(to_ms));
+        }
+        self.put(extent);
+    }
+
     /// Records that a restore has lost the changes of a period.
     pub(crate) fn add_history_gap(&mut self, from: Timestamp, until: Timestamp) {
         let Some(mut extent) = self.state.access_history.extent.as_deref().cloned() else { return };
         let extended = (extent.gaps.len() == GAPS_MAX).then(|| extent.gaps.pop()).flatten();
-        let from_ms = extended.map_or(from.unix_ms(), |gap| gap.from_ms);
+        let from_ms = extended.map_or_else(|| from.unix_ms(), |gap| gap.from_ms);
         extent.gaps.push(HistoryGap { from_ms, until_ms: until.unix_ms() });
         self.put(extent);
     }

@@ -1,5 +1,7 @@
 //! Recording of changes and refused attempts in the audit log, and deletion of old records.
 
+use std::time::Duration;
+
 use hydrascale_proto::state::v1::{
     AuditChange, AuditEntry, AuditRow, Done, Rank, RecordAudit, Refusal, TrimAudit,
 };
@@ -18,6 +20,10 @@ use crate::{
 /// Maximum number of records that one command deletes; the leader proposes further ones.
 const TRIMMED_MAX: usize = 2000;
 
+/// Bound on the average rate at which a tailnet writes audit records.
+const RECORDS_PER_MS_MAX: u64 = 5;
+/// Number of IDs that a restore skips even if its state is new.
+const SKIPPED_IDS_MIN: u64 = 10_000;
 /// Maximum number of IDs that one restore skips, whatever its clock says. The IDs of the journal
 /// leave room for four times as many.
 const SKIPPED_IDS_MAX: u64 = 1 << 42;
@@ -156,8 +162,10 @@ impl Txn<'_> {
         Ok(done(0))
     }
 
-    /// Records a restore, and leaves out `count` IDs that lost records may have had.
-    pub(crate) fn skip_audit_ids(&mut self, count: u64) {
+    /// Records a restore, and leaves out the IDs that records of the time `lost` may have had.
+    pub(crate) fn skip_audit_ids(&mut self, lost: Duration) {
+        let lost_ms = u64::try_from(lost.as_millis()).unwrap_or(u64::MAX);
+        let count = lost_ms.saturating_mul(RECORDS_PER_MS_MAX).saturating_add(SKIPPED_IDS_MIN);
         let last = self.state.audit.last_id();
         let id = last + count.min(SKIPPED_IDS_MAX) + 1;
         let entry = AuditEntry {

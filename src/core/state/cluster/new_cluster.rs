@@ -7,18 +7,16 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use hydrascale_machine::RowWrite;
+use hydrascale_machine::{FEATURE_LEVELS, RowWrite};
 use hydrascale_types::Timestamp;
 
 use crate::State;
-use crate::apply::txn::Txn;
+use crate::apply::txn::{ApplyContext, Txn};
 use crate::nodes::allocate::Pool;
 use crate::tables::Record;
 
 /// Number of IDs and addresses that are skipped even if the state is new.
 const SKIPPED_MIN: u64 = 10_000;
-/// Bound on the average rate at which a cluster writes audit records.
-const RECORDS_PER_MS_MAX: u64 = 5;
 /// Limit on further skipped addresses, which are counted one by one.
 const SKIPPED_ADDRESSES_MAX: u64 = 1_000_000;
 
@@ -62,9 +60,11 @@ impl State {
             return Vec::new();
         }
         let now = saved_at.saturating_add(lost);
-        let mut txn = Txn::outside_log(self.clone(), now);
-        let lost_ms = u64::try_from(lost.as_millis()).unwrap_or(u64::MAX);
-        txn.skip_audit_ids(lost_ms.saturating_mul(RECORDS_PER_MS_MAX).saturating_add(SKIPPED_MIN));
+        // Replicas of the previous release can join a cluster that has not been migrated.
+        let is_migrated = self.access_history.extent.is_some();
+        let level = if is_migrated { FEATURE_LEVELS.max } else { FEATURE_LEVELS.min };
+        let mut txn = Txn::new(self.clone(), &ApplyContext { index: 0, now, level });
+        txn.skip_audit_ids(lost);
         txn.add_history_gap(saved_at, now);
         txn.finish().1
     }

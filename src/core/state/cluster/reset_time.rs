@@ -154,6 +154,7 @@ impl Txn<'_> {
             self.move_grace_back(from.saturating_since(to));
             self.move_access_back(from.saturating_since(to));
             self.move_webhooks_back(to);
+            self.move_history_back(to);
             self.rewind_failback_delays(to);
             self.expire_logins_from_the_future(step);
             self.state.refresh_all_deadlines();

@@ -35,7 +35,7 @@ fn other_value(setting: Setting) -> u64 {
     match setting.definition().kind {
         Kind::Switch | Kind::Order => 1 - Settings::default().get(setting),
         Kind::Count => 3,
-        Kind::Period(_) | Kind::OptionalPeriod(_) => 3 * DAY_MS,
+        Kind::Period(_) | Kind::OptionalPeriod(_) => 8 * DAY_MS,
         Kind::Version => Release::parse("1.90").unwrap().to_number(),
     }
 }

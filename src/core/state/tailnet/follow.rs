@@ -11,6 +11,9 @@ use crate::apply::txn::{ApplyContext, Txn};
 use crate::tables::convert::settings_from_proto;
 use crate::{Settings, State, Tailnet};
 
+/// A time in November 2023, before the first release.
+const BEFORE_ALL_TAILNETS: Timestamp = Timestamp::from_unix_ms(1_700_000_000_000);
+
 impl State {
     /// Brings an additional tailnet in line with the rows of the cluster in `first`, and with the
     /// time that the cluster's command has set. The first call creates the tailnet's rows.
@@ -78,8 +81,8 @@ impl Txn<'_> {
         let tailnet = Tailnet::new(id, settings_of(entry)?, pepper);
         self.put_tailnet(tailnet);
         if entry.is_recreated && self.keeps_history() {
-            // The IDs of the removed tailnet's records are unknown, but they are below the time in ms.
-            self.skip_audit_ids(self.now().unix_ms().unsigned_abs());
+            // The age of the removed tailnet is unknown, and restores may have raised its IDs.
+            self.skip_audit_ids(self.now().saturating_since(BEFORE_ALL_TAILNETS));
         }
         self.reserve_names(&ReserveNames {
             base_domain: entry.base_domain.clone(),

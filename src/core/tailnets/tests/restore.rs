@@ -1,5 +1,9 @@
 //! Restores of additional tailnets.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use hydrascale_machine::RowWrite;
 use hydrascale_state::{State, Undelete};
 
 use super::*;
@@ -60,4 +64,45 @@ fn a_tailnet_that_was_removed_after_the_backup_is_closed_in_the_new_cluster() {
     let (_, report) = restored.carry_revocations(&cluster.tailnets, &all, cluster.now);
     assert_eq!(report.revocations, ["tailnet 2 (acme): deleted"]);
     assert!(acme_of(&restored).nodes().all(|node| !node.is_authorized()));
+}
+
+#[test]
+fn a_tailnet_that_is_deleted_and_comes_back_keeps_its_history_and_its_records() {
+    let (mut cluster, _) = with_nodes();
+    let (then, before) = (cluster.now, acme_of(&cluster.tailnets));
+    cluster.now = then.saturating_add(Duration::from_secs(1));
+    cluster.ok(FIRST, v1::DeleteTailnet { id: ACME.0, force: false });
+    let closed = cluster.now;
+    cluster.now = closed.saturating_add(Duration::from_secs(1));
+    cluster.update(v1::UpdateTailnet { undelete: true, ..Default::default() });
+
+    let state = acme_of(&cluster.tailnets);
+    let authorized = |at| {
+        state.replay(at, at).unwrap().state().nodes().filter(|node| node.is_authorized()).count()
+    };
+    assert_eq!([then, closed, cluster.now].map(authorized), [2, 0, 2]);
+    assert_eq!(state.audit_log(), before.audit_log());
+}
+
+#[test]
+fn a_removed_tailnet_reuses_no_audit_id_even_after_earlier_restores() {
+    let (mut cluster, _) = with_nodes();
+    let (backup, day) = (acme_of(&cluster.tailnets), Duration::from_hours(24));
+    for _ in 0..2 {
+        let mut rows =
+            BTreeMap::from_iter(cluster.tailnets.rows().map(|row| (row.key.clone(), row)));
+        for write in cluster.tailnets.prepare_new_cluster(cluster.now, day) {
+            let RowWrite::Put(row) = write else { panic!("{write:?}") };
+            rows.insert(row.key.clone(), row);
+        }
+        cluster.tailnets = Tailnets::load(rows.into_values()).unwrap();
+        let used = acme_of(&cluster.tailnets).audit_log().last_id();
+        cluster.now = cluster.now.saturating_add(day + Duration::from_mins(1));
+
+        cluster.ok(FIRST, v1::DeleteTailnet { id: ACME.0, force: true });
+        cluster.ok(FIRST, cluster.tailnets.recreation_of(&backup).unwrap());
+        let state = acme_of(&cluster.tailnets);
+        assert!(state.audit_log().after(0).next().unwrap().id > used);
+        assert_eq!(state.access_history().since(), Some(cluster.now));
+    }
 }

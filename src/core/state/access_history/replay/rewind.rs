@@ -82,18 +82,11 @@ pub(super) fn rewind(
     until: Timestamp,
 ) -> Result<(Inputs, Vec<(Timestamp, AccessChange)>), LimitExceeded> {
     let history = &state.access_history;
-    let mut rows = Vec::from_iter(history.changes.values());
-    rows.sort_by_key(|row| row.id);
     let mut inputs = Inputs::of(state);
     let mut changes = Vec::new();
     let policy_bytes = Meter::new("history_policy_bytes", POLICY_BYTES_MAX);
-    let mut at = Timestamp::from_unix_ms(i64::MAX);
-    for row in rows.into_iter().rev() {
-        // A change from before a reset of the time can be dated after its successor.
-        at = at.min(Timestamp::from_unix_ms(row.at_ms));
-        if at <= since {
-            break;
-        }
+    for row in history.newest_first().take_while(|row| row.at_ms > since.unix_ms()) {
+        let at = Timestamp::from_unix_ms(row.at_ms);
         let mut change = AccessChange::decode(row.change.clone()).unwrap_or_default();
         if let Some(policy) = &mut change.policy {
             policy.text = literal(text_delta::apply(inputs.policy_text(), &policy.text));

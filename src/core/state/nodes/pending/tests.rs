@@ -1,4 +1,4 @@
-use hydrascale_machine::{CONVERTIBLE_LEVEL_MIN, RowWrite};
+use hydrascale_machine::{CONVERTIBLE_LEVEL_MIN, Row, RowWrite};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::refresh_user::Answer;
 use hydrascale_proto::state::v1::{self, Command};
@@ -116,7 +116,12 @@ fn a_continued_revocation_ends_like_one_without_a_work_limit() {
         assert!(continued.0.nodes().any(|node| node.is_pending));
         assert_eq!(continued.with_access(), [31]);
         continued.finish();
-        assert!(continued.0 == at_once.0);
+        // The history has a row for each entry.
+        let rows = |net: &Routers| {
+            let is_history = |row: &Row| crate::table_name(&row.key) == Some("access_changes");
+            Vec::from_iter(net.0.rows().filter(|row| !is_history(row)))
+        };
+        assert!(rows(&continued) == rows(&at_once));
     }
 }
 

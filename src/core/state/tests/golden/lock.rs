@@ -75,7 +75,8 @@ fn register(net: &mut Tailnet) {
     for (signer, writes) in [(2, 1), (1, 0)] {
         let lock = values(signer);
         let applied = net.ok(v1::SetNodeLock { node_id: 2, lock });
-        assert_eq!(applied.writes.len(), writes);
+        // The history of access gets a row too.
+        assert_eq!(applied.writes.len(), 2 * writes);
     }
 }
 

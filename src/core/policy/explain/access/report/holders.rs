@@ -70,7 +70,10 @@ impl<'a> Holders<'a> {
             None => (state.users().map(|user| user.id).collect(), active),
         };
         let nodes = if selection.ignores_devices { NodeSet::default() } else { nodes };
-        users.retain(|user| !state.is_suspended(Some(*user)));
+        users.retain(|user| match selection.ignores_devices {
+            true => !state.has_left(*user),
+            false => !state.is_suspended(Some(*user)),
+        });
         Self { engine, state, selection, steps, nodes, users, granted: engine.table.clone() }
     }
 

@@ -1,5 +1,8 @@
 //! What an access review shows its reviewers, and how the access in it can be removed.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use hydrascale_proto::state::v1::{

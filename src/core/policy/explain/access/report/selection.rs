@@ -32,7 +32,8 @@ pub(super) struct Selection {
     pub(super) only: Option<BTreeSet<Holder>>,
     /// True to leave out requestable access, the names of hosts, and notes about devices.
     pub(super) is_brief: bool,
-    /// True to list people as if they had no device yet, and no tagged nodes.
+    /// True to list people as if they had no device yet, even those who must sign in again, and no
+    /// tagged nodes.
     pub(super) ignores_devices: bool,
 }
 
