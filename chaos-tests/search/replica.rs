@@ -23,7 +23,7 @@ use hydrascale_state::secret::{SecretKind, SecretText};
 use hydrascale_state::testing::PEPPER;
 use hydrascale_types::tailcfg::CURRENT_CAPVER;
 use hydrascale_types::{NodeId, ReplicaId};
-use hydrascale_webhooks::WebhookOptions;
+use hydrascale_delivery::WebhookOptions;
 use serde_json::{Value, json};
 use tokio::runtime::Builder;
 use tokio::task::JoinSet;

@@ -16,6 +16,10 @@ use crate::{Endpoint, NoBody};
 pub use self::record::{AuditRecord, AuditResult, FieldChange};
 pub use self::verify::{ChainSummary, Verifier, VerifyError};
 
+/// Header in which a client of the local socket passes on `SUDO_USER`, for the audit log. The server's
+/// own sandbox hides other processes from it.
+pub const SUDO_USER: &str = "x-hydrascale-sudo-user";
+
 pub const LIST_AUDIT_RECORDS: Endpoint<NoBody, RecordsResponse> =
     Endpoint::v1(Get, "/audit", Read(Audit), "audit.list")
         .openapi("listAuditRecords", "List audit records, newest first")

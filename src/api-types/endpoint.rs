@@ -62,6 +62,8 @@ pub struct Route {
     pub is_for_limited_keys: bool,
     /// True if it evaluates a policy or reads the whole state. Few of these run at once per caller.
     pub is_expensive: bool,
+    /// True if it sends a request to a server that the caller names, before it proposes.
+    pub calls_out: bool,
     /// True if it reads the local state by default, because it must work without a leader.
     pub works_without_leader: bool,
     /// True if it needs the rights of an operator, but concerns one tailnet. An additional tailnet
@@ -169,6 +171,7 @@ impl<Request, Response, const PLACEHOLDERS: usize> Endpoint<Request, Response, P
             validated_field: None,
             is_for_limited_keys: false,
             is_expensive: false,
+            calls_out: false,
             works_without_leader: false,
             is_in_every_tailnet: false,
             dry_run_response: None,
@@ -245,6 +248,11 @@ impl<Request, Response, const PLACEHOLDERS: usize> Endpoint<Request, Response, P
 
     pub(crate) const fn expensive(mut self) -> Self {
         self.route.is_expensive = true;
+        self
+    }
+
+    pub(crate) const fn calls_out(mut self) -> Self {
+        self.route.calls_out = true;
         self
     }
 

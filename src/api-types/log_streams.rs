@@ -22,13 +22,15 @@ pub const CREATE_LOG_STREAM: Endpoint<NewLogStream, LogStreamJson> =
     Endpoint::v1(Post, "/log-stream", Write(Audit), "log_stream.create")
         .sentence("created", "create %")
         .openapi("createLogStream", "Test a receiver, and stream the audit log to it")
-        .validated_field("body.name");
+        .validated_field("body.name")
+        .calls_out();
 
 pub const UPDATE_LOG_STREAM: Endpoint<DestinationFields, LogStreamJson, 1> =
     Endpoint::v1(Patch, "/log-stream/{name}", Write(Audit), "log_stream.update")
         .sentence("changed", "change %")
         .openapi("updateLogStream", "Change the given fields of a stream, and test its receiver")
-        .parameters(&[NAME]);
+        .parameters(&[NAME])
+        .calls_out();
 
 pub const DELETE_LOG_STREAM: Endpoint<NoBody, Empty, 1> =
     Endpoint::v1(Delete, "/log-stream/{name}", Write(Audit), "log_stream.delete")

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::ConnectInfo;
 use axum::http::HeaderMap;
+use hydrascale_api_types::audit::SUDO_USER;
 use hydrascale_api_types::{ROLES, Route, V2, role_name};
 use hydrascale_cluster::Cluster;
 use hydrascale_proto::state::v1::caller::Credential;
@@ -46,9 +47,17 @@ pub(super) struct Caller {
 }
 
 impl Caller {
-    pub(super) fn local(user: Option<&ConnectInfo<LocalUser>>) -> Self {
+    pub(super) fn local(user: Option<&ConnectInfo<LocalUser>>, headers: &HeaderMap) -> Self {
         let uid = user.and_then(|user| user.0.0).map(|uid| format!(", uid {uid}"));
-        let name = format!("local socket{}", uid.unwrap_or_default());
+        let is_login = |name: &&str| {
+            (1..=64).contains(&name.len())
+                && name
+                    .chars()
+                    .all(|letter| letter.is_ascii_alphanumeric() || "._-@\\".contains(letter))
+        };
+        let person = headers.get(SUDO_USER).and_then(|name| name.to_str().ok()).filter(is_login);
+        let person = person.map(|name| format!(", sudo by {name}"));
+        let name = format!("local socket{}{}", uid.unwrap_or_default(), person.unwrap_or_default());
         Self { is_local: true, ..Self::unlimited(name) }
     }
 

@@ -10,7 +10,6 @@
 //! replica.
 
 mod additional;
-pub mod audit_log;
 mod authorize;
 mod blocking;
 mod body;
@@ -124,6 +123,7 @@ fn v1_routes() -> Routes {
         .merge(v1::dns::routes())
         .merge(v1::policy::routes())
         .merge(v1::access::routes())
+        .merge(v1::log_streams::routes())
         .merge(v1::migration::routes())
         .merge(v1::certificate::routes())
         .merge(v1::cluster::routes())
@@ -290,7 +290,7 @@ impl Identity {
             (Access::ApiKey, _) => Credential::read(headers, extensions)?
                 .verify(&attempt.state_for([]), api.clock.now())?,
             (Access::LocalTrust, Some(operator)) => Caller::operator(operator),
-            (Access::LocalTrust, None) => Caller::local(extensions.get()),
+            (Access::LocalTrust, None) => Caller::local(extensions.get(), headers),
         };
         Ok(Self { attempt, caller })
     }

@@ -8,12 +8,12 @@ use axum::http::Extensions;
 use futures::future::BoxFuture;
 use hydrascale_cluster::{AuditEvent, Cluster};
 use hydrascale_config::{OidcConfig, PolicyMode};
+use hydrascale_delivery::{Downloader, WebhookOptions};
 use hydrascale_identity::federation::{self, Issuers};
 use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_net::client_address::{ClientAddress, report_refusal};
 use hydrascale_net::clock::Clock;
 use hydrascale_net::reloadable::Reloadable;
-use hydrascale_webhooks::{Downloader, WebhookOptions};
 use tokio::sync::Mutex;
 
 use super::additional::{Additional, Operator};

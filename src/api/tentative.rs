@@ -26,7 +26,7 @@ const SMALL_TAILNET_ROWS_MAX: usize = 2000;
 pub(super) const fn only_proposes(route: &Route) -> bool {
     match route.permission {
         Any | Write(_) | WriteOwn(_) | WriteKeys | WriteClients | Undo => {
-            !matches!(route.method, Method::Get)
+            !matches!(route.method, Method::Get) && !route.calls_out
         }
         Read(_) | ReadOwn(_) | ReadKeys | Operate(_) => false,
     }

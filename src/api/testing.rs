@@ -8,6 +8,7 @@ use axum::http::{Method, Request, Response};
 use hydrascale_cluster::testing::{Start as _, Tailnet};
 use hydrascale_cluster::{Cluster, LocalControl};
 use hydrascale_config::{OidcConfig, PolicyMode};
+use hydrascale_delivery::{Destinations, WebhookOptions};
 use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_net::clock::Clock;
 use hydrascale_netmap::NetmapConfig;
@@ -18,7 +19,6 @@ use hydrascale_proto::state::v1::{
 use hydrascale_state::secret::{SecretKind, SecretText};
 use hydrascale_state::testing::{PEPPER, login, registration_with};
 use hydrascale_types::{ReplicaId, Timestamp};
-use hydrascale_webhooks::WebhookOptions;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
@@ -38,6 +38,7 @@ pub struct TestTailnet {
     pub(crate) policy_mode: PolicyMode,
     /// Settings of single sign-on.
     pub oidc: OidcConfig,
+    pub(crate) webhooks: WebhookOptions,
     devices: u8,
 }
 
@@ -55,6 +56,7 @@ impl TestTailnet {
         Self {
             policy_mode: self.policy_mode,
             oidc: self.oidc.clone(),
+            webhooks: self.webhooks.clone(),
             devices: self.devices,
             ..Self::on(control.handle(ReplicaId(1)), control)
         }
@@ -80,8 +82,15 @@ impl TestTailnet {
             control,
             policy_mode: PolicyMode::Database,
             oidc: OidcConfig::default(),
+            webhooks: WebhookOptions::for_tests(),
             devices: 0,
         }
+    }
+
+    /// Lets webhooks and log streams reach receivers on this host.
+    pub fn allow_loopback(&mut self) {
+        self.webhooks.destinations =
+            Destinations::new(vec!["127.0.0.1/32".parse().unwrap()].into());
     }
 
     /// Returns the routes of the API.
@@ -101,7 +110,7 @@ impl TestTailnet {
                 &self.cluster,
                 &self.streams,
                 self.policy_mode.into(),
-                &WebhookOptions::for_tests(),
+                &self.webhooks,
             )
         }
     }

@@ -1,6 +1,7 @@
 //! Tests beyond the golden cases: API keys, consistency, unusual bodies, cluster routes.
 
 mod actors;
+mod audit_log;
 mod authority;
 mod bad_input;
 mod console;

@@ -18,6 +18,7 @@ pub(crate) mod health;
 pub(crate) mod holders;
 pub(crate) mod inventory;
 mod links;
+pub(crate) mod log_streams;
 pub(crate) mod logins;
 pub(crate) mod member;
 pub(crate) mod migration;

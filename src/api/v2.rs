@@ -6,6 +6,7 @@ mod devices;
 pub(crate) mod dns;
 mod error;
 mod keys;
+mod log_streams;
 pub(super) mod oauth_token;
 mod policy;
 mod posture;
@@ -45,5 +46,6 @@ pub(super) fn routes() -> Routes {
         .merge(services::routes())
         .merge(keys::routes())
         .merge(webhooks::routes())
+        .merge(log_streams::routes())
         .merge(tailnets::routes())
 }

@@ -14,8 +14,7 @@ impl Cluster {
     }
 
     pub(crate) fn drill_warning(&self) -> Option<Finding> {
-        let problem =
-            "this cluster is a drill: single sign-on, webhooks, syslog and uploads are off";
+        let problem = "this cluster is a drill: single sign-on, webhooks, log streams, syslog and uploads are off";
         self.is_drill().then(|| Finding::new(FindingCode::ClusterIsDrill, "cluster", problem))
     }
 

@@ -7,6 +7,7 @@ mod nodes;
 mod policy;
 mod reserved_names;
 mod retention;
+mod reviews;
 mod runner;
 #[cfg(test)]
 mod tests;
@@ -77,6 +78,22 @@ pub const JOBS: &[Job] = &[
         covers_idle: true,
         rounds_max: 100,
         ..Job::new("trim_journal", Duration::from_mins(10), retention::trim_journal)
+    },
+    Job {
+        covers_idle: true,
+        rounds_max: 100,
+        ..Job::new("trim_history", Duration::from_mins(10), retention::trim_history)
+    },
+    Job {
+        trigger: Some(|change| change.policy),
+        covers_idle: true,
+        blocks: true,
+        ..Job::new("observe_reviews", Duration::from_mins(1), reviews::observe)
+    },
+    Job {
+        covers_idle: true,
+        blocks: true,
+        ..Job::new("repeat_reviews", Duration::from_mins(10), reviews::repeat)
     },
     Job {
         trigger: Some(|change| change.policy),

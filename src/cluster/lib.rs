@@ -72,6 +72,7 @@ pub use self::report::health::describe_offset;
 pub use self::report::history::History;
 pub use self::report::join_settings::JoinSettings;
 pub use self::report::repairs::spawn_repair_reports;
+pub use self::report::reviews::review_warnings;
 pub use self::report::rights::{exposure_warnings, namesakes, retired_tag_warnings};
 pub use self::report::stored::{key_scopes_warning, storage_warning};
 pub use self::route_approval::{reverted_routes, spawn_route_approval};

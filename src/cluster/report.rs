@@ -9,6 +9,7 @@ pub(crate) mod history;
 pub(crate) mod join_settings;
 mod layout;
 pub(crate) mod repairs;
+pub(crate) mod reviews;
 pub(crate) mod rights;
 mod shields;
 pub(crate) mod stored;
@@ -63,6 +64,7 @@ impl Cluster {
         report.add_findings(self.acme_warnings(state));
         report.add_findings(refused_clients(state, self.now()));
         report.add_findings(rights::warnings(state, self.now()));
+        report.add_findings(reviews::review_warnings(state, self.now()));
         report.add_findings(self.drill_warning());
         let in_the_way = rights::upgrade_warnings(&tailnets, self.now());
         let is_level_held = !in_the_way.is_empty();

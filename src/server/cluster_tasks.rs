@@ -2,14 +2,12 @@
 
 use std::sync::Arc;
 
-use futures::FutureExt;
-use futures::future::OptionFuture;
-use hydrascale_api::audit_log::syslog::Exporter;
 use hydrascale_cluster::{
     Announcement, AnnouncementRefused, Cluster, JoinSettings, spawn_announcer, spawn_audit_spool,
     spawn_membership_task, spawn_presence, spawn_repair_reports, spawn_silent_relays,
 };
 use hydrascale_config::Config;
+use hydrascale_delivery::SyslogExport;
 use hydrascale_net::reloadable::Reloadable;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_raft::{FEATURE_LEVELS, SealingKeys};
@@ -82,14 +80,14 @@ pub(super) fn spawn_cluster_tasks(
 
 fn spawn_audit_export(reloader: &mut Reloader, cluster: &Cluster, tasks: &mut JoinSet<()>) {
     let config = reloader.config().get();
-    let exporter = Exporter {
+    let export = SyslogExport {
         cluster: cluster.clone(),
         host_name: config.cluster.replica_name.clone(),
         position_file: config.cluster.data_dir.join("audit_syslog_position"),
     };
     let address = reloader.select(|config| config.audit.syslog.clone());
-    tasks.spawn(cluster.unless_drill(address.run(move |address| {
-        let export = Option::clone(&address).map(|address| exporter.clone().run(address));
-        OptionFuture::from(export).map(drop)
-    })));
+    tasks.spawn(
+        cluster
+            .unless_drill(address.run(move |address| export.clone().run(Option::clone(&address)))),
+    );
 }

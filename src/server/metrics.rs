@@ -21,6 +21,7 @@ use hydrascale_backups::BackupMetrics;
 use hydrascale_cluster::Cluster;
 use hydrascale_connections::ConnectionLimiter;
 use hydrascale_control::ControlMetrics;
+use hydrascale_delivery::{StreamHealth, WebhookMetrics};
 use hydrascale_findings::{Finding, FindingCode};
 use hydrascale_identity::federation::Issuers;
 use hydrascale_identity::oidc::OidcMetrics;
@@ -29,7 +30,6 @@ use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_raft::{Replica, Status};
 use hydrascale_relay::derp::RelayMetrics;
 use hydrascale_relay::stun::StunMetrics;
-use hydrascale_webhooks::WebhookMetrics;
 use prometheus_client::encoding::text;
 use prometheus_client::registry::Registry;
 use tokio::runtime::Handle;
@@ -244,6 +244,11 @@ fn collect_tailnet(
     }
     let bytes: u64 = cluster.tailnets().iter().map(|tailnet| tailnet.stored_bytes()).sum();
     scrape.gauge("stored_bytes", "Estimated memory of the data of all tailnets", bytes as f64)?;
+    let health = StreamHealth::of(cluster.tailnets().iter().map(Arc::as_ref), cluster.now());
+    let help = "Log streams of all tailnets that keep failing or are paused";
+    scrape.gauge("log_streams_stalled", help, health.stalled)?;
+    let help = "Age of the oldest audit record that a log stream has yet to deliver";
+    scrape.gauge("log_stream_lag_seconds", help, health.lag.as_secs_f64())?;
     let help = "Online subnet routers that did not answer their last probe";
     scrape.gauge("routers_failing", help, state.failing_routers().count())?;
     let online = state.nodes().filter(|node| state.is_connected(node));

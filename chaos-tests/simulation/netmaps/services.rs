@@ -14,7 +14,7 @@ use hydrascale_net::clock::Clock;
 use hydrascale_net::version::VersionInfo;
 use hydrascale_netmap::{NetmapConfig, testing};
 use hydrascale_runtime::tasks::joined;
-use hydrascale_webhooks::WebhookOptions;
+use hydrascale_delivery::WebhookOptions;
 use tokio::io::{DuplexStream, duplex};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;

@@ -23,7 +23,8 @@ pub const SET_LOG_STREAMING: Endpoint<LogStreaming, Empty, 1> =
     Endpoint::v2(Put, PATH, Write(Audit), "log_stream.set")
         .sentence("set", "set up %")
         .openapi("setLogStreamingConfiguration", "Create or replace the stream named default")
-        .parameters(&[TAILNET]);
+        .parameters(&[TAILNET])
+        .calls_out();
 
 pub const DISABLE_LOG_STREAMING: Endpoint<NoBody, Empty, 1> =
     Endpoint::v2(Delete, PATH, Write(Audit), "log_stream.delete")

@@ -8,6 +8,7 @@ use hydrascale_api_types::cluster::{
 };
 use hydrascale_cluster::{Cluster, ProposeError};
 use hydrascale_config::{OidcConfig, PolicyMode};
+use hydrascale_delivery::WebhookOptions;
 use hydrascale_findings::Finding;
 use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_netmap::NetmapInput;
@@ -18,7 +19,6 @@ use hydrascale_raft::{JoinTokenStatus, Status};
 use hydrascale_state::{Authority, Part, State};
 use hydrascale_tailnets::Tailnets;
 use hydrascale_types::{ReplicaId, Timestamp};
-use hydrascale_webhooks::WebhookOptions;
 use tokio::sync::Mutex;
 
 use super::Call;

@@ -8,13 +8,13 @@ use hydrascale_api_types::Route;
 use hydrascale_cluster::testing::op;
 use hydrascale_cluster::{Alarm, Cluster};
 use hydrascale_config::PolicyMode;
+use hydrascale_delivery::WebhookOptions;
 use hydrascale_findings::FindingCode;
 use hydrascale_netmap::NetmapConfig;
 use hydrascale_proto::state::v1 as pb;
 use hydrascale_state::secret::{SecretKind, SecretText};
 use hydrascale_state::table_name;
 use hydrascale_state::testing::login;
-use hydrascale_webhooks::WebhookOptions;
 use serde_json::{Value, json};
 
 use super::*;

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use hydrascale_api_types::access::GET_ACCESS_REPORT;
 use hydrascale_api_types::dns::profiles::GET_NODE_DNS;
 use hydrascale_proto::state::v1::CreateApiKey;
 use hydrascale_state::rights::{Area, Rights};
@@ -29,9 +28,9 @@ async fn every_route_needs_exactly_its_permission() {
         if route.path == GET_NODE_DNS.route.path {
             // It shows the names of peers too, which its description says.
             scopes = json!(["dns:read", "devices:core:read"]);
-        } else if route.path == GET_ACCESS_REPORT.route.path {
-            scopes =
-                json!(["policy_file:read", "users:read", "devices:core:read", "services:read"]);
+        } else if route.path.starts_with("/access/") {
+            let named = ["policy_file:read", "users:read", "devices:core:read", "services:read"];
+            scopes.as_array_mut().unwrap().extend(named.map(Value::from));
         }
         let scoped = local_key(&tailnet, scopes).await;
         assert_eq!(status(&tailnet, &member, &request).await, 403, "{request}");

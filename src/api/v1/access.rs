@@ -4,6 +4,7 @@
 mod groups;
 mod opens;
 mod report;
+mod reviews;
 #[cfg(test)]
 mod tests;
 
@@ -11,11 +12,11 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_api_types::NoBody;
 use hydrascale_api_types::access::{
     self as endpoints, AccessRequestJson, AccessRequests, NewGrant, NewRequest, RequestState,
     ShorterTime,
 };
+use hydrascale_api_types::{NoBody, access_history};
 use hydrascale_policy::Permissions;
 use hydrascale_proto::state::v1::{
     AccessRequest, AccessState, DecideAccess, GrantAccess, MatchedSelectors, RequestAccess,
@@ -41,6 +42,9 @@ const REASON_BYTES_MAX: usize = 100;
 pub(crate) fn routes() -> Routes {
     Routes::default()
         .serve(endpoints::GET_ACCESS_REPORT, report::get)
+        .serve(access_history::GET_PAST_ACCESS, report::past)
+        .serve(access_history::GET_ACCESS_HISTORY, report::history)
+        .merge(reviews::routes())
         .merge(groups::routes())
         .serve(endpoints::LIST_ACCESS_REQUESTS, list)
         .serve(endpoints::REQUEST_ACCESS, request)

@@ -20,6 +20,9 @@ const LIMIT: usize = 100;
 /// Maximum number of records in a page, which then usually has less than 1 MB.
 const LIMIT_MAX: usize = 1000;
 
+/// Actors of scheduled work.
+const ROUTINE_ACTORS: [&str; 2] = ["backup schedule", "retention"];
+
 pub(crate) fn routes() -> Routes {
     Routes::default()
         .serve(endpoints::LIST_AUDIT_RECORDS, list)
@@ -101,8 +104,12 @@ fn build_filter(params: &Params) -> ApiResult<impl Fn(&AuditRecord) -> bool> {
     };
     let since: Option<Timestamp> = params.parsed("since", "a time in RFC 3339")?;
     let until: Option<Timestamp> = params.parsed("until", "a time in RFC 3339")?;
+    let shows_routine = params.optional_flag("routine")?.unwrap_or(true);
     Ok(move |record: &AuditRecord| {
-        Some(record.time) >= since
+        let is_routine =
+            record.result != AuditResult::Refused && ROUTINE_ACTORS.contains(&&*record.actor);
+        (shows_routine || !is_routine)
+            && Some(record.time) >= since
             && until.is_none_or(|until| record.time <= until)
             && result.is_none_or(|result| record.result == result)
             && params.text("source").is_none_or(|source| record.source == source)

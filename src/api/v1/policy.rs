@@ -226,7 +226,7 @@ pub(crate) async fn set_policy(
     let known = dependent_warnings(call, &state).await;
     let (text, checked) = validate(call, state, draft.text, draft.restores).await?;
     let mut warnings = checked.warnings.lines();
-    let op = SetPolicy { text, replaces, ..draft };
+    let op = SetPolicy { text, replaces: replaces.or(draft.replaces), ..draft };
     let done =
         call.propose(attach_references(op, checked.references)).await.map_err(if_match_error)?;
     let state = call.newest_state();

@@ -170,7 +170,10 @@ pub(crate) async fn propose_role(call: &Call, user_id: u64, role: UserRole) -> A
 }
 
 /// Returns the identity provider whose groups decide the role of a user.
-fn provider_of_role<'a>(oidc: &'a OidcConfig, user: &User) -> Option<&'a ProviderConfig> {
+pub(super) fn provider_of_role<'a>(
+    oidc: &'a OidcConfig,
+    user: &User,
+) -> Option<&'a ProviderConfig> {
     let mut managing = oidc.providers.iter().filter(|provider| !provider.roles.is_empty());
     managing.find(|provider| provider.has_user(user))
 }

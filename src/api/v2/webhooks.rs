@@ -6,6 +6,7 @@ use hydrascale_api_types::v2::webhooks::{
     self as endpoints, CreateRequest, UpdateRequest, WebhookJson, WebhooksResponse,
 };
 use hydrascale_api_types::{Empty, NoBody};
+use hydrascale_delivery::{Field, SecretError, failure_of, revealed_area};
 use hydrascale_netmap::user_profile;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
@@ -14,7 +15,6 @@ use hydrascale_proto::state::v1::{
 use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::{Entity, Part, State, subscribed_kinds, subscription_names};
 use hydrascale_types::Timestamp;
-use hydrascale_webhooks::{Field, SecretError, failure_of, revealed_area};
 use reqwest::Url;
 
 use crate::call::Call;
@@ -133,7 +133,7 @@ fn render(call: &Call, state: &State, webhook: &WebhookRow) -> ApiResult<Webhook
         last_modified: Timestamp::from_unix_ms(webhook.modified_at_ms),
         subscriptions: webhook.subscriptions.clone(),
         queued_events: state.webhooks().queue_len(webhook.id),
-        failure: failure_of(state, webhook.id).map(str::to_owned),
+        failure: failure_of(state, &Entity::Webhook(webhook.id)).map(str::to_owned),
         paused: pause_warning(state, webhook.id),
         secret: None,
     })

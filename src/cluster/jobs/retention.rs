@@ -1,4 +1,5 @@
-//! Jobs that delete old pre-auth keys, audit records and changes of the undo journal.
+//! Jobs that delete old pre-auth keys, audit records, and changes of the undo journal and of the
+//! history of access.
 
 use hydrascale_config::AuditRetention;
 use hydrascale_proto::state::v1::DeletePreAuthKey;
@@ -26,6 +27,11 @@ pub(super) fn delete_keys(input: &JobInput<'_>) -> Vec<Op> {
 pub(super) fn trim_journal(input: &JobInput<'_>) -> Vec<Op> {
     let op = input.state.journal_trim_command(input.running_time, input.now);
     Vec::from_iter(op.map(Op::TrimJournal))
+}
+
+/// Deletes one batch of the history of access, and a finished review, if they are too old.
+pub(super) fn trim_history(input: &JobInput<'_>) -> Vec<Op> {
+    Vec::from_iter(input.state.history_trim_command(input.running_time).map(Op::from))
 }
 
 /// Deletes one batch of the audit records that exceed the maximum age or size.

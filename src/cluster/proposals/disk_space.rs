@@ -88,6 +88,7 @@ const fn can_wait(op: &Op) -> bool {
             | Op::RequestAccess(_)
             | Op::SetLearnedRoutes(_)
             | Op::StartLogin(_)
+            | Op::StartReview(_)
             | Op::StorePaths(_)
             | Op::TestWebhook(_)
             | Op::UpdateNode(_)

@@ -355,6 +355,15 @@ codes! {
     WebhookFailing = "webhook_failing", Warning, "fix the endpoint or run `webhooks delete`";
     /// Events were dropped within the last day.
     WebhookEventsDropped = "webhook_events_dropped", Warning, "run `audit list` to see the changes";
+    /// The receiver of a log stream or of `audit.syslog` keeps failing.
+    LogStreamStalled = "log_stream_stalled", Warning,
+        "fix the receiver, or correct the stream with `audit streams set`";
+    /// An access review is not finished at its due time.
+    AccessReviewOverdue = "access_review_overdue", Warning,
+        "remind its reviewers; `access reviews show` lists the undecided items";
+    /// The next one of a repeating access review cannot start.
+    AccessReviewNotStarted = "access_review_not_started", Warning,
+        "start another review, and turn off the repetition of this one with `access reviews set`";
 
     // Other versions
     /// The warning was recorded without a code, or has the code of a newer version. Its text says

@@ -16,6 +16,7 @@ use tokio::net::TcpStream;
 use tokio::sync::OnceCell;
 use tokio_rustls::TlsConnector;
 
+use super::tls::tls_config_for;
 use super::{Proxies, TlsError, basic_auth, run_blocking, send, tls_config};
 use crate::dial::first_success;
 use crate::resolver::Resolver;
@@ -53,6 +54,15 @@ impl Connector {
     #[must_use]
     pub fn insecure(self, insecure: bool) -> Self {
         Self { insecure, tls: Arc::default(), ..self }
+    }
+
+    /// Trusts only the certificate authorities in a PEM text.
+    ///
+    /// # Errors
+    /// The text has no usable certificate.
+    pub fn trusting(self, pem: &str) -> Result<Self, TlsError> {
+        let config = Arc::new(tls_config_for(pem)?);
+        Ok(Self { insecure: false, tls: Arc::new(config.into()), ..self })
     }
 
     /// Returns true if [`Self::connect`] uses a proxy for `url`.

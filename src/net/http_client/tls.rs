@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use rustls::crypto::aws_lc_rs;
 use rustls::{ClientConfig, RootCertStore};
+use rustls_pki_types::CertificateDer;
+use rustls_pki_types::pem::PemObject;
 
 use crate::unverified_tls::AcceptAll;
 
@@ -21,6 +23,9 @@ pub enum TlsError {
     /// The files with the certificate authorities cannot be read.
     #[error("cannot load certificate authorities: {0}; check SSL_CERT_FILE and SSL_CERT_DIR")]
     Unreadable(String),
+    /// A given text has no certificate authority.
+    #[error("the text has no certificate in PEM, which starts with -----BEGIN CERTIFICATE-----")]
+    NotPem,
     /// The TLS library refused the settings.
     #[error(transparent)]
     Settings(#[from] rustls::Error),
@@ -32,14 +37,25 @@ pub enum TlsError {
 /// # Errors
 /// No certificate authority can be loaded.
 pub fn tls_config(insecure: bool) -> Result<ClientConfig, TlsError> {
+    with_roots((!insecure).then(native_roots).transpose()?)
+}
+
+/// Returns settings that trust only the authorities in a PEM text.
+pub(super) fn tls_config_for(pem: &str) -> Result<ClientConfig, TlsError> {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(CertificateDer::pem_slice_iter(pem.as_bytes()).flatten());
+    if roots.is_empty() { Err(TlsError::NotPem) } else { with_roots(Some(roots)) }
+}
+
+fn with_roots(roots: Option<RootCertStore>) -> Result<ClientConfig, TlsError> {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()?;
-    let mut config = if insecure {
+    let mut config = if let Some(roots) = roots {
+        builder.with_root_certificates(roots).with_no_client_auth()
+    } else {
         let verifier = Arc::new(AcceptAll(provider));
         builder.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth()
-    } else {
-        builder.with_root_certificates(native_roots()?).with_no_client_auth()
     };
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(config)

@@ -11,7 +11,12 @@ use crate::routes::SERVED;
 use crate::tentative::only_proposes;
 
 /// Writes that depend on the whole state, so that any concurrent write costs them a second round.
-const OF_WHOLE_STATE: [&str; 15] = [
+const OF_WHOLE_STATE: [&str; 20] = [
+    "/access/review",
+    "/access/review/{id}",
+    "/access/review/{id}/decide",
+    "/access/review/{id}/finish",
+    "/access/review/{id}/apply",
     "/undo",
     "/deleted/node/restore",
     "/deleted/user/restore",

@@ -17,6 +17,7 @@ use hydrascale_proto::state::v1 as pb;
 use hydrascale_state::secret::SecretKind;
 use hydrascale_types::{ReplicaId, UserId};
 use serde_json::Value;
+use tokio::net::TcpListener;
 use tower::ServiceExt;
 
 use super::requests::Example;
@@ -45,11 +46,18 @@ pub(super) struct World {
 impl World {
     pub(super) async fn new() -> Self {
         let first = tailnet().await;
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let receiver = format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(axum::serve(listener, Router::new().fallback("")).into_future());
         let mut world = Self {
             cluster: first.cluster.clone(),
             router: first.router(Access::ApiKey),
             secrets: BTreeMap::from([(SIGN_IN.to_owned(), session(&first, 1).await)]),
-            ids: BTreeMap::from([("$login", LOGIN.to_owned()), ("$ssh", SSH_CHECK.to_owned())]),
+            ids: BTreeMap::from([
+                ("$login", LOGIN.to_owned()),
+                ("$ssh", SSH_CHECK.to_owned()),
+                ("$receiver", receiver),
+            ]),
             first,
         };
         world.run_setup().await;
@@ -195,6 +203,11 @@ impl World {
 async fn tailnet() -> TestTailnet {
     let mut tailnet = TestTailnet::new().await;
     tailnet.oidc = Config::from_text(&Environment::default(), Path::new("c"), CONFIG).unwrap().oidc;
+    tailnet.allow_loopback();
+    let destination = pb::LogDestination { format: "json".to_owned(), ..Default::default() };
+    let encrypted = tailnet.webhooks.encrypt_destination(&tailnet.cluster.state(), &destination);
+    let (name, encrypted_destination) = ("default".to_owned(), encrypted.unwrap());
+    tailnet.propose(pb::PutLogStream { name, encrypted_destination, summary: String::new() }).await;
     tailnet.node("ann", "laptop", &[]).await;
     tailnet.node("bob", "builder", &["tag:ci"]).await;
     tailnet.node("carol", "phone", &[]).await;

@@ -1,33 +1,114 @@
-//! Route `/access/report`.
+//! Routes that report access: at present, at a past time, and during a period.
 
 use hydrascale_api_types::NoBody;
 use hydrascale_api_types::access::ReportResponse;
+use hydrascale_api_types::access_history::{AccessCause, AccessHistory, AccessPeriod};
 use hydrascale_cluster::Limit;
-use hydrascale_policy::explain::{ReportError, ReportQuery, access_report};
+use hydrascale_policy::explain::{
+    PeriodRow, ReportError, ReportQuery, access_report, complete_since, past_report, period_report,
+};
+use hydrascale_state::ReplayCause;
 use hydrascale_state::rights::{Area, Rights};
+use hydrascale_types::Timestamp;
 
 use crate::blocking::run_blocking;
 use crate::call::Call;
 use crate::error::{ApiError, ApiResult};
 use crate::routes::Path;
 
-/// Areas whose objects a report names, in addition to the policy.
-const NAMED_AREAS: [Area; 3] = [Area::Users, Area::Devices, Area::Services];
+/// Areas whose objects a report names.
+const NAMED_AREAS: [Area; 4] = [Area::Policy, Area::Users, Area::Devices, Area::Services];
 
 pub(super) async fn get(call: Call, _: Path<0>, _: NoBody) -> ApiResult<ReportResponse> {
-    for area in NAMED_AREAS {
-        call.caller().require(Rights::read(area), "an access report")?;
+    let query = query_of(&call)?;
+    let input = call.netmap_input().await?;
+    let now = call.now();
+    let report = move || access_report(&input.engine, &input.state, &query, now);
+    evaluate(&call, "query", report).await.map(ReportResponse)
+}
+
+pub(super) async fn past(call: Call, _: Path<0>, _: NoBody) -> ApiResult<ReportResponse> {
+    let query = query_of(&call)?;
+    let Some(at) = time_of(&call, "at")?.filter(|at| *at <= call.now()) else {
+        return Err(ApiError::bad_request("give a time that is not in the future").at("query.at"));
+    };
+    let state = call.state();
+    evaluate(&call, "query", move || past_report(&state, &query, at)).await.map(ReportResponse)
+}
+
+pub(super) async fn history(call: Call, _: Path<0>, _: NoBody) -> ApiResult<AccessHistory> {
+    let query = query_of(&call)?;
+    let state = call.state();
+    let now = call.now();
+    let until = time_of(&call, "until")?.map_or(now, |until| until.min(now));
+    let wanted = time_of(&call, "since")?;
+    if wanted > Some(until) {
+        let detail = "the period must start before its end, and not in the future";
+        return Err(ApiError::bad_request(detail).at("query.since"));
     }
+    let since = wanted.or_else(|| state.access_history().since()).unwrap_or(until);
+    let complete_since = complete_since(&state).unwrap_or(now);
+    let report =
+        evaluate(&call, "query", move || period_report(&state, &query, [since, until])).await?;
+    let rows = report.rows.into_iter().map(render_period).collect();
+    Ok(AccessHistory {
+        since: report.since,
+        until,
+        complete_since,
+        rows,
+        warnings: report.warnings,
+    })
+}
+
+/// Refuses a caller who may not read everything that a report names.
+pub(super) fn require_named_areas(call: &Call, action: &str) -> ApiResult<()> {
+    NAMED_AREAS.into_iter().try_for_each(|area| call.caller().require(Rights::read(area), action))
+}
+
+fn query_of(call: &Call) -> ApiResult<ReportQuery> {
+    require_named_areas(call, "an access report")?;
     let params = call.params()?;
     let [destination, user, group, proto] =
         ["destination", "user", "group", "proto"].map(|name| params.text(name).map(str::to_owned));
-    let query = ReportQuery { destination, user, group, proto };
-    let input = call.netmap_input().await?;
-    let now = call.now();
-    let report =
-        run_blocking(move || access_report(&input.engine, &input.state, &query, now)).await?;
-    if matches!(report, Err(ReportError::TooLarge(_))) {
+    Ok(ReportQuery { destination, user, group, proto })
+}
+
+fn time_of(call: &Call, name: &str) -> ApiResult<Option<Timestamp>> {
+    call.params()?.parsed(name, "a time in RFC 3339")
+}
+
+/// Runs a report on a blocking thread. `location` is the part of the request that selects it.
+pub(super) async fn evaluate<T: Send + 'static>(
+    call: &Call,
+    location: &str,
+    report: impl FnOnce() -> Result<T, ReportError> + Send + 'static,
+) -> ApiResult<T> {
+    let result = run_blocking(report).await?;
+    if matches!(result, Err(ReportError::TooLarge(_))) {
         call.count_limit(Limit::AccessReport);
     }
-    report.map(ReportResponse).map_err(|error| ApiError::bad_request(error.to_string()).at("query"))
+    result.map_err(|error| ApiError::bad_request(error.to_string()).at(location))
+}
+
+fn render_period(period: PeriodRow) -> AccessPeriod {
+    let PeriodRow { row, policy_version, request, start, granted, end } = period;
+    let cause = |cause: ReplayCause| AccessCause {
+        change: cause.text,
+        author: cause.author,
+        reason: cause.reason,
+        record: cause.record.map(|id| id.to_string()),
+    };
+    let (end, ended) = end.unzip();
+    let reason =
+        request.map(|request| request.1).or_else(|| Some(granted.as_ref()?.reason.clone()));
+    AccessPeriod {
+        approver: row.approvers.join(", "),
+        reason: reason.unwrap_or_default(),
+        granted: granted.map(cause),
+        ended: ended.map(cause),
+        access: row,
+        policy_version,
+        start,
+        end,
+    }
 }

@@ -7,9 +7,9 @@ use hydrascale_api_types::restore::RestoreSummary;
 use hydrascale_cluster::backup::{SavedState, preview_restore};
 use hydrascale_cluster::secrets::encryption::decrypt;
 use hydrascale_cluster::unseal_noise_key;
+use hydrascale_delivery::Field;
 use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_state::{RestorePlan, State, Undelete};
-use hydrascale_webhooks::Field;
 
 use crate::blocking::run_blocking;
 use crate::body::RawBody;
@@ -88,8 +88,8 @@ fn prepare(
     let plan = live.plan_restore(&backup, changed_at, undelete, call.now())?;
     let mut summary = RestoreSummary::new(plan.report.clone(), is_removed.then_some(changed_at));
     if has_lost_secrets {
-        let lost =
-            "webhooks, refresh tokens and the identity token signing key: the cluster has new keys";
+        let lost = "webhooks, log streams, refresh tokens and the identity token signing key: the cluster has \
+             new keys";
         summary.conflicts.push(lost.to_owned());
     }
     if dry_run {
@@ -124,7 +124,10 @@ fn can_decrypt(call: &Call, first: &State, backup: &State) -> ApiResult<bool> {
     let signer = backup.token_keys().and_then(|keys| keys.current.as_ref());
     let mut webhooks = backup.webhooks().iter();
     Ok(signer.is_none_or(|signer| decrypt(&key, &signer.id, &signer.encrypted_private_key).is_ok())
-        && webhooks.all(|webhook| call.webhooks().decrypt(&current, Field::Url, webhook).is_ok()))
+        && webhooks.all(|webhook| call.webhooks().decrypt(&current, Field::Url, webhook).is_ok())
+        && backup
+            .log_streams()
+            .all(|row| call.webhooks().decrypt_destination(&current, row).is_ok()))
 }
 
 #[cfg(test)]

@@ -2,12 +2,12 @@
 
 use hydrascale_api_types::oidc::TestReport;
 use hydrascale_config::{ApiSecret, ClientSecret};
+use hydrascale_delivery::WebhookOptions;
 use hydrascale_identity::oidc::open_provider;
 use hydrascale_proto::state::v1::{CreateUser, StartSignIn};
 use hydrascale_raft::FEATURE_LEVELS;
 use hydrascale_state::testing::op;
 use hydrascale_state::{State, UserRole};
-use hydrascale_webhooks::WebhookOptions;
 use serde_json::{Value, json};
 
 use crate::testing::TestTailnet;

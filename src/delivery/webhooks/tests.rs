@@ -16,11 +16,10 @@ use reqwest::StatusCode;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
-use super::delivery::{Delivery, EVENT_AGE_MAX};
-use super::metrics::WebhookMetrics;
-use super::options::{Field, WebhookOptions};
+use super::EVENT_AGE_MAX;
 use super::payload::{Names, sign};
-use super::transport::{Post, Reply, Transport, TransportError};
+use crate::transport::{Post, Reply, Transport, TransportError};
+use crate::{Delivery, Field, WebhookMetrics, WebhookOptions};
 
 #[tokio::test(start_paused = true)]
 async fn the_first_failure_of_a_test_event_is_reported() {

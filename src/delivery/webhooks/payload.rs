@@ -12,6 +12,8 @@ use hydrascale_state::{State, UserRole, event_name, lifetime_text};
 use hydrascale_types::Timestamp;
 use serde_json::{Value, json};
 
+use crate::feed::Size;
+
 /// Maximum size of a body with several events, in bytes. Web frameworks accept 100 KB by default.
 const BATCH_BYTES_MAX: usize = 64 * 1024;
 /// Maximum size of a chat message, in bytes. Discord has the lowest limit.
@@ -19,23 +21,15 @@ const CHAT_BYTES_MAX: usize = 2000;
 
 /// Names of the cluster in events.
 #[derive(Clone)]
-pub(super) struct Names {
-    pub(super) server_url: String,
-    pub(super) base_domain: Reloadable<String>,
-}
-
-/// Size of the next request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Size {
-    Full,
-    /// One event without policy texts, after an endpoint refused the size or the content of a request.
-    Minimal,
+pub(crate) struct Names {
+    pub(crate) server_url: String,
+    pub(crate) base_domain: Reloadable<String>,
 }
 
 /// Oldest events of a queue, as the body of one request.
 pub(super) struct Batch {
     pub(super) body: String,
-    pub(super) count: u64,
+    pub(super) count: usize,
     pub(super) last_number: u64,
 }
 
@@ -123,7 +117,7 @@ impl Names {
                 (self.chat_line(event), CHAT_BYTES_MAX)
             };
             bytes += part.len() + 1;
-            if !parts.is_empty() && (bytes >= bytes_max || size == Size::Minimal) {
+            if !parts.is_empty() && (bytes >= bytes_max || parts.len() >= size.items_max) {
                 break;
             }
             parts.push(part);
@@ -143,12 +137,13 @@ impl Names {
                 json!({ "content": parts.join("\n"), "allowed_mentions": mentions }).to_string()
             }
         };
-        Some(Batch { body, count: parts.len() as u64, last_number: last_number? })
+        Some(Batch { body, count: parts.len(), last_number: last_number? })
     }
 
+    /// A brief event has no policy texts.
     fn json(&self, state: &State, event: &EventRow, size: Size) -> Value {
         let mut data = self.data(event);
-        if event.kind() == PolicyUpdate && size == Size::Full {
+        if event.kind() == PolicyUpdate && !size.is_brief {
             for (key, age) in [("newPolicy", 0), ("oldPolicy", 1)] {
                 if let Some(policy) = state.policy_version(event.object_id.saturating_sub(age)) {
                     data[key] = json!(policy.text);

@@ -1,19 +1,23 @@
-//! HTTP requests to endpoints, and to the issuers of federated identities.
+//! Connections to receivers, and to the issuers of federated identities.
 
 use std::error::Error;
 use std::io;
 
+use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use http_body_util::{BodyExt, Full};
-use hydrascale_net::http_client::{self, ConnectError, Connector, Stream};
+use hydrascale_net::http_client::{self, ConnectError, Connector, Stream, TlsError};
+use hydrascale_net::retry_after::demanded_delay;
 use hydrascale_runtime::chain;
+use hydrascale_types::Timestamp;
 use hyper::header::{CONTENT_TYPE, RETRY_AFTER};
-use hyper::{Method, StatusCode};
+use hyper::{Method, Request, StatusCode};
 use reqwest::Url;
 use zeroize::Zeroizing;
 
 use super::destination::{DestinationError, Destinations};
+use super::feed::Failure;
 
 /// Signed request.
 pub(super) struct Post {
@@ -27,6 +31,17 @@ pub(super) struct Post {
 pub(super) struct Reply {
     pub(super) status: StatusCode,
     pub(super) retry_after: Option<String>,
+}
+
+impl Reply {
+    /// Turns a status other than success into a failure that quotes `answer`.
+    pub(super) fn check(self, now: Timestamp, answer: String) -> Result<(), Failure> {
+        if self.status.is_success() {
+            return Ok(());
+        }
+        let demanded = self.retry_after.and_then(|text| demanded_delay(&text, now));
+        Err(Failure::Status { status: self.status, demanded, answer })
+    }
 }
 
 /// Network between a replica and the endpoints.
@@ -45,6 +60,14 @@ impl Http {
         Self { destinations, connector: Connector::default() }
     }
 
+    /// Trusts only these certificate authorities, unless the text is empty.
+    pub(super) fn trusting(self, pem: &str) -> Result<Self, TlsError> {
+        if pem.is_empty() {
+            return Ok(self);
+        }
+        Ok(Self { connector: self.connector.trusting(pem)?, ..self })
+    }
+
     async fn send(&self, post: Post) -> Result<Reply, TransportError> {
         let url = self.destinations.parse(&post.url)?;
         let request = http_client::request(Method::POST, &url)
@@ -52,10 +75,7 @@ impl Http {
             .header("Tailscale-Webhook-Signature", post.signature)
             .body(Full::from(post.body))
             .map_err(|_| DestinationError::Malformed)?;
-        let stream = self.connect(&url).await?;
-        let response = http_client::send(stream, request).await?;
-        let retry_after = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok());
-        Ok(Reply { status: response.status(), retry_after: retry_after.map(str::to_owned) })
+        Ok(self.exchange(&url, request, 0).await?.0)
     }
 
     async fn download(&self, url: &str, bytes_max: usize) -> Result<Vec<u8>, TransportError> {
@@ -63,24 +83,36 @@ impl Http {
         let request = http_client::request(Method::GET, &url)
             .body(Full::default())
             .map_err(|_| DestinationError::Malformed)?;
-        let stream = self.connect(&url).await?;
-        let mut response = http_client::send(stream, request).await?;
-        if response.status() != StatusCode::OK {
-            return Err(TransportError::Status(response.status()));
+        let (reply, body) = self.exchange(&url, request, bytes_max + 1).await?;
+        if reply.status != StatusCode::OK {
+            return Err(TransportError::Status(reply.status));
         }
+        if body.len() > bytes_max { Err(TransportError::TooLarge(bytes_max)) } else { Ok(body) }
+    }
+
+    /// Sends a request, and reads up to `bytes_max` bytes of the response's body.
+    pub(super) async fn exchange(
+        &self,
+        url: &Url,
+        request: Request<Full<Bytes>>,
+        bytes_max: usize,
+    ) -> Result<(Reply, Vec<u8>), TransportError> {
+        let mut response = http_client::send(self.connect(url).await?, request).await?;
+        let retry_after = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok());
+        let reply =
+            Reply { status: response.status(), retry_after: retry_after.map(str::to_owned) };
         let mut body = Vec::new();
-        while let Some(frame) = response.body_mut().frame().await {
-            let chunk = frame?.into_data().unwrap_or_default();
-            if body.len() + chunk.len() > bytes_max {
-                return Err(TransportError::TooLarge(bytes_max));
-            }
-            body.extend_from_slice(&chunk);
+        while body.len() < bytes_max
+            && let Some(frame) = response.body_mut().frame().await
+        {
+            body.extend_from_slice(&frame?.into_data().unwrap_or_default());
         }
-        Ok(body)
+        body.truncate(bytes_max);
+        Ok((reply, body))
     }
 
     /// Resolves the name once and connects to a checked address, also through a proxy.
-    async fn connect(&self, url: &Url) -> Result<Stream, TransportError> {
+    pub(super) async fn connect(&self, url: &Url) -> Result<Stream, TransportError> {
         let uses_proxy = self.connector.uses_proxy(url);
         if uses_proxy && self.destinations.proxy_may_resolve(url) {
             return Ok(self.connector.connect(url).await?);

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use hydrascale_api_types::audit::{AuditRecord, Verifier, VerifyError};
+use hydrascale_api_types::audit::{AuditRecord, SUDO_USER, Verifier, VerifyError};
 use hydrascale_config::SyslogAddress;
+use hydrascale_delivery::SyslogExport;
 use hydrascale_proto::state::v1::caller::Credential;
 use hydrascale_proto::state::v1::{AuditEntry, RecordAudit, TrimAudit};
 use hydrascale_state::testing::op;
 use serde_json::{Value, json};
 use tokio::net::UnixDatagram;
 
-use super::syslog::Exporter;
 use crate::testing::TestTailnet;
 
 #[tokio::test]
@@ -110,7 +110,7 @@ async fn syslog_gets_each_record_continues_after_a_restart_and_is_told_about_a_g
     let dir = tempfile::tempdir().unwrap();
     let (path, position_file) = (dir.path().join("log"), dir.path().join("position"));
     let server = UnixDatagram::bind(&path).unwrap();
-    let exporter = Exporter {
+    let exporter = SyslogExport {
         cluster: tailnet.cluster.clone(),
         host_name: "a".to_owned(),
         position_file: position_file.clone(),
@@ -118,7 +118,7 @@ async fn syslog_gets_each_record_continues_after_a_restart_and_is_told_about_a_g
     let first_message = async || {
         let mut buffer = vec![0; 4096];
         let len = tokio::select! {
-            () = exporter.clone().run(SyslogAddress::Unix(path.clone())) => unreachable!(),
+            () = exporter.clone().run(Some(SyslogAddress::Unix(path.clone()))) => unreachable!(),
             len = server.recv(&mut buffer) => len.unwrap(),
         };
         String::from_utf8_lossy(&buffer[..len]).into_owned()
@@ -137,14 +137,15 @@ async fn syslog_gets_each_record_continues_after_a_restart_and_is_told_about_a_g
     let server = UnixDatagram::bind(dir.path().join("other")).unwrap();
     let position_file = dir.path().join("other position");
     std::fs::write(&position_file, format!("1 {}", first.hash)).unwrap();
-    let exporter = Exporter { position_file, ..exporter.clone() };
+    let exporter = SyslogExport { position_file, ..exporter.clone() };
     let mut buffer = vec![0; 4096];
     let len = tokio::select! {
-        () = exporter.run(SyslogAddress::Unix(dir.path().join("other"))) => unreachable!(),
+        () = exporter.run(Some(SyslogAddress::Unix(dir.path().join("other")))) => unreachable!(),
         len = server.recv(&mut buffer) => len.unwrap(),
     };
     let message = String::from_utf8_lossy(&buffer[..len]);
-    assert!(message.ends_with(r#" - gap - {"after":"1","before":"4","missing":1}"#), "{message}");
+    let gap: Value = serde_json::from_str(message.split_once(" - gap - ").unwrap().1).unwrap();
+    assert_eq!(json!([gap["after"], gap["before"], gap["missing"]]), json!(["1", "3", 1]));
 }
 
 #[tokio::test]
@@ -178,4 +179,33 @@ fn verify(records: &[AuditRecord]) -> Result<u64, VerifyError> {
     let mut verifier = Verifier::default();
     records.iter().try_for_each(|record| verifier.push(record))?;
     Ok(verifier.finish()?.iter().map(|chain| chain.records).sum())
+}
+
+#[tokio::test]
+async fn routine_successes_can_be_left_out() {
+    let tailnet = with_users(1).await;
+    let entry = |refusal: Option<&str>| AuditEntry {
+        actor: "backup schedule".to_owned(),
+        refusal: refusal.map(str::to_owned),
+        ..AuditEntry::default()
+    };
+    tailnet.propose(RecordAudit { entries: vec![entry(None), entry(Some("disk full"))] }).await;
+    for (query, count) in [("", 3), ("?routine=false", 2)] {
+        let page = tailnet.ok("GET", &format!("/audit{query}"), json!({})).await;
+        assert_eq!(page["records"].as_array().unwrap().len(), count);
+    }
+}
+
+#[tokio::test]
+async fn the_local_socket_names_the_person_behind_sudo() {
+    let tailnet = with_users(0).await;
+    for (name, sudo_user, actor) in
+        [("a", "ann", "local socket, sudo by ann"), ("b", "x (bob)", "local socket")]
+    {
+        let body = Some(json!({ "name": name }));
+        tailnet
+            .send(crate::Access::LocalTrust, "POST", "/user", &[(SUDO_USER, sudo_user)], body)
+            .await;
+        assert_eq!(export(&tailnet).await.pop().unwrap().actor, actor);
+    }
 }

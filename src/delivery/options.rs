@@ -1,15 +1,18 @@
-//! Settings of this replica for webhooks, and access to their encrypted fields.
+//! Settings of this replica for webhooks and log streams, and access to their encrypted fields.
 
 use bytes::Bytes;
 use hydrascale_cluster::secrets::encryption;
 use hydrascale_cluster::secrets::encryption::EncryptionError;
 use hydrascale_cluster::{NoiseKeyError, NoiseKeySource};
-use hydrascale_proto::state::v1::WebhookRow;
+use hydrascale_proto::state::v1::{LogDestination, LogStreamRow, WebhookRow};
 use hydrascale_state::State;
+use prost::Message;
 use zeroize::Zeroizing;
 
 use super::destination::Destinations;
 use super::transport::{Downloader, Http};
+
+const DESTINATION_LABEL: &str = "destination of a log stream";
 
 /// Settings that the API and the delivery share.
 #[derive(Clone)]
@@ -75,6 +78,33 @@ impl WebhookOptions {
         };
         let bytes = encryption::decrypt(&(self.noise_key)(state)?, field.label(), stored)?;
         Ok(String::from_utf8_lossy(&bytes).into_owned().into())
+    }
+
+    /// Returns the stored form of a stream's destination.
+    ///
+    /// # Errors
+    /// See [`SecretError`].
+    pub fn encrypt_destination(
+        &self,
+        state: &State,
+        destination: &LogDestination,
+    ) -> Result<Bytes, SecretError> {
+        let bytes = Zeroizing::new(destination.encode_to_vec());
+        Ok(encryption::encrypt(&(self.noise_key)(state)?, DESTINATION_LABEL, &bytes)?.into())
+    }
+
+    /// Returns the destination of a stream.
+    ///
+    /// # Errors
+    /// See [`SecretError`].
+    pub fn decrypt_destination(
+        &self,
+        state: &State,
+        stream: &LogStreamRow,
+    ) -> Result<LogDestination, SecretError> {
+        let key = (self.noise_key)(state)?;
+        let bytes = encryption::decrypt(&key, DESTINATION_LABEL, &stream.encrypted_destination)?;
+        Ok(LogDestination::decode(&bytes[..]).unwrap_or_default())
     }
 
     /// Returns a client that reaches the same addresses as webhooks.
