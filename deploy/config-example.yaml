@@ -224,7 +224,7 @@ derp:
 webhooks:
   # Networks in which endpoints can have a private address or use plain HTTP, such as
   # [10.0.0.7/32]. Without an entry, events go only to public addresses, with HTTPS.
-  # This also applies to the issuers of federated identities.
+  # This also applies to log streams and to the issuers of federated identities.
   allowed_networks: []
   # Names that HTTPS_PROXY resolves, such as [hooks.slack.com]. Every tailnet can reach
   # their port 443. For other names, the replica checks the address and gives it to the proxy.

@@ -96,6 +96,14 @@ tests:
         exp_samples: [{labels: '{job="bad"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'hydrascale_log_streams_stalled{job="bad"}', values: 1x60}
+      - {series: 'hydrascale_log_streams_stalled{job="good"}', values: 0x60}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HydrascaleLogStreamStalled",alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{job="bad"}', value: 1}]
+  - interval: 1m
+    input_series:
       - {series: 'hydrascale_raft_store_damages_total{job="bad",instance="a"}', values: 1x60}
       - {series: 'hydrascale_raft_store_damages_total{job="good",instance="a"}', values: 0x28 1 0x30}
     promql_expr_test:

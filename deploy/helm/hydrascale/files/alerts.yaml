@@ -124,6 +124,13 @@ groups:
         annotations:
           summary: A service that the cluster uses fails ({{ $labels.code }}). `hydrascale cluster status` names it.
           runbook_url: RUNBOOKS.md#hydrascaleoutsideservicefails
+      - alert: HydrascaleLogStreamStalled
+        expr: max by (job) (hydrascale_log_streams_stalled) > 0 or max by (job) (hydrascale_findings{code="log_stream_stalled"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: The audit log does not reach a receiver. `hydrascale audit streams list` shows the reason.
+          runbook_url: RUNBOOKS.md#hydrascalelogstreamstalled
       - alert: HydrascaleReplicaRejoined
         expr: max by (job) (hydrascale_findings{code="rejoin_secret_used"}) > 0
         for: 1m
