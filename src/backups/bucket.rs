@@ -13,7 +13,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use crate::location::{Entry, Listing};
-use crate::transport::{Connector, read_at_most};
+use crate::transport::{Content, read_at_most};
 use crate::{Error, Failure, Name, RecoverySecret, Variables};
 
 /// Time limit of a listing. Every attempt starts with one, so a hanging bucket is reported soon.
@@ -21,24 +21,29 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(20);
 /// Retries of one request. The schedule repeats a failed backup anyway.
 const RETRIES_MAX: usize = 3;
 
-type Store = Arc<dyn ObjectStore>;
+pub(crate) type Store = Arc<dyn ObjectStore>;
 
 #[derive(Clone)]
 pub(crate) struct Bucket {
     pub(crate) url: String,
-    prefix: Path,
+    pub(crate) prefix: Path,
+    content: Content,
     forms: Arc<[AmazonS3Builder]>,
     /// Index of the form that the service has last accepted, and its client.
     current: Arc<Mutex<(usize, Store)>>,
 }
 
 impl Bucket {
-    /// Creates a client without sending a request.
+    /// Creates a client for backups without sending a request.
     pub(crate) fn new(url: &str, variables: &Variables) -> Result<Self, Error> {
+        Self::of(Content::Backups, url, variables)
+    }
+
+    pub(crate) fn of(content: Content, url: &str, variables: &Variables) -> Result<Self, Error> {
         let (bucket, _) = BucketConfig::split_url(url).ok_or(Error::Url)?;
         let forms = variables.request_forms(bucket)?;
-        let store = build(forms.first().cloned().unwrap_or_default())?;
-        Ok(Self { forms: forms.into(), ..Self::with_store(url, store)? })
+        let store = build(forms.first().cloned().unwrap_or_default(), content)?;
+        Ok(Self { content, forms: forms.into(), ..Self::with_store(url, store)? })
     }
 
     pub(crate) fn with_store(url: &str, store: Store) -> Result<Self, Error> {
@@ -46,6 +51,7 @@ impl Bucket {
         Ok(Self {
             url: url.trim_end_matches('/').to_owned(),
             prefix: Path::parse(prefix).map_err(|_| Error::Url)?,
+            content: Content::Backups,
             forms: Arc::default(),
             current: Arc::new(Mutex::new((0, store))),
         })
@@ -94,7 +100,7 @@ impl Bucket {
     }
 
     /// Sends a request. If it is refused for an unknown reason, tries its other forms.
-    async fn send<T, F>(&self, request: impl Fn(Store) -> F) -> Result<T, Error>
+    pub(crate) async fn send<T, F>(&self, request: impl Fn(Store) -> F) -> Result<T, Error>
     where
         F: Future<Output = object_store::Result<T>>,
     {
@@ -105,7 +111,8 @@ impl Bucket {
         };
         for index in (0..self.forms.len()).filter(|index| *index != current) {
             let form = self.forms[index].clone();
-            let store = spawn_blocking(move || build(form)).await??;
+            let content = self.content;
+            let store = spawn_blocking(move || build(form, content)).await??;
             match request(Arc::clone(&store)).await.map_err(Error::from) {
                 Err(Error::Bucket(failure)) if !failure.is_explained() => {}
                 Err(error) => return Err(error),
@@ -124,10 +131,10 @@ impl Bucket {
 }
 
 /// Blocks, because it reads the system's certificate authorities.
-fn build(form: AmazonS3Builder) -> Result<Store, Error> {
+fn build(form: AmazonS3Builder, content: Content) -> Result<Store, Error> {
     let store = form
-        .with_http_connector(Connector)
-        // Only an explicit http:// endpoint uses this, and the objects are encrypted.
+        .with_http_connector(content)
+        // Only an explicit http:// endpoint uses this, and backups are encrypted.
         .with_allow_http(true)
         // Some compatible services lack that operation.
         .with_disable_bulk_delete(true)

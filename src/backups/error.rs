@@ -37,6 +37,9 @@ pub enum Error {
     /// A request to the bucket failed.
     #[error(transparent)]
     Bucket(Failure),
+    /// An object with audit records exceeds the limit.
+    #[error("it is larger than any object that a stream writes")]
+    TooLarge,
     /// The storage hangs.
     #[error("the storage does not respond")]
     Timeout,

@@ -2,6 +2,7 @@
 //!
 //! [`hydrascale_cluster::backup`] interprets the content of a backup.
 
+mod audit_objects;
 mod bucket;
 mod catalog;
 mod directory;
@@ -20,6 +21,7 @@ mod transport;
 mod variables;
 mod writer;
 
+pub use self::audit_objects::AuditObjects;
 pub use self::error::Error;
 pub use self::failure::Failure;
 pub use self::location::{Backup, Location, Newest};

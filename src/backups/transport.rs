@@ -20,7 +20,7 @@ use object_store::{ClientConfigKey, ClientOptions};
 use tokio::time::timeout;
 
 use crate::failure::innermost;
-use crate::{Failure, Name};
+use crate::{Failure, Name, audit_objects};
 
 /// Time limit of an upload or download: it must end before the next backup is due.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(240);
@@ -35,11 +35,40 @@ const MESSAGE_BYTES_MAX: usize = 64 << 10;
 const LISTING_BYTES_MAX: usize = 16 << 20;
 /// Size that a page counts at least, which limits a listing to 256 pages.
 const PAGE_BYTES_MIN: usize = LISTING_BYTES_MAX / 256;
+/// Size limit of a listing of the audit log: about three million objects.
+const AUDIT_LISTING_BYTES_MAX: usize = 1 << 30;
 
-#[derive(Debug)]
-pub(crate) struct Connector;
+/// The objects that a client lists and downloads.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Content {
+    Backups,
+    AuditLog,
+}
 
-impl HttpConnector for Connector {
+impl Content {
+    fn is_object(self, path: &str) -> bool {
+        match self {
+            Self::Backups => path.ends_with(".backup.age"),
+            Self::AuditLog => audit_objects::is_key(path),
+        }
+    }
+
+    fn is_listed(self, key: &str) -> bool {
+        match self {
+            Self::Backups => key.rsplit('/').next().and_then(Name::parse).is_some(),
+            Self::AuditLog => audit_objects::is_key(key),
+        }
+    }
+
+    const fn listing_bytes_max(self) -> usize {
+        match self {
+            Self::Backups => LISTING_BYTES_MAX,
+            Self::AuditLog => AUDIT_LISTING_BYTES_MAX,
+        }
+    }
+}
+
+impl HttpConnector for Content {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         let allow_http = options.get_config_value(&ClientConfigKey::AllowHttp);
         let builder = http_client::builder();
@@ -53,13 +82,14 @@ impl HttpConnector for Connector {
             .build()
             .map(HttpClient::new)
             .map_err(|error| object_store::Error::Generic { store: "S3", source: error.into() })?;
-        Ok(HttpClient::new(Transport { client, listed_bytes: AtomicUsize::new(0) }))
+        Ok(HttpClient::new(Transport { client, content: *self, listed_bytes: AtomicUsize::new(0) }))
     }
 }
 
 #[derive(Debug)]
 struct Transport {
     client: HttpClient,
+    content: Content,
     /// Size of the current listing so far. Each client runs one listing at a time.
     listed_bytes: AtomicUsize,
 }
@@ -84,7 +114,7 @@ impl Transport {
         if is_listing && !query.contains("continuation-token=") {
             self.listed_bytes.store(0, Ordering::Relaxed);
         }
-        let is_object = request.uri().path().ends_with(".backup.age");
+        let is_object = self.content.is_object(request.uri().path());
         if !is_listing && !is_object && request.uri().path().starts_with("/latest/") {
             return self.ask_instance(request).await;
         }
@@ -98,7 +128,7 @@ impl Transport {
             let message = read_message(body.bytes_stream()).await?;
             return Err(failed(Failure::refused(head.status, &String::from_utf8_lossy(&message))));
         } else if is_download {
-            // `Bucket::read` limits it to the authenticated size.
+            // The caller limits it: a backup to its authenticated size.
             body
         } else if is_listing {
             self.read_page(body.bytes_stream()).await?.into()
@@ -126,12 +156,13 @@ impl Transport {
         &self,
         chunks: BoxStream<'static, Result<Bytes, HttpError>>,
     ) -> Result<String, HttpError> {
-        let limit = LISTING_BYTES_MAX.saturating_sub(self.listed_bytes.load(Ordering::Relaxed));
+        let listed = self.listed_bytes.load(Ordering::Relaxed);
+        let limit = self.content.listing_bytes_max().saturating_sub(listed).min(LISTING_BYTES_MAX);
         let page = read_at_most(chunks, limit).await?.ok_or_else(|| {
             rejected("the listing is too large; move other objects out of the prefix")
         })?;
         self.listed_bytes.fetch_add(page.len().max(PAGE_BYTES_MIN), Ordering::Relaxed);
-        Ok(only_backups(&String::from_utf8_lossy(&page)))
+        Ok(only_content(&String::from_utf8_lossy(&page), self.content))
     }
 }
 
@@ -169,24 +200,26 @@ fn rejected(reason: &'static str) -> HttpError {
     HttpError::new(HttpErrorKind::Decode, io::Error::other(reason))
 }
 
-/// Removes all entries but the backups from a page of a listing.
+/// Removes all entries but those of the content from a page of a listing.
 ///
 /// S3 allows control characters, `//` and `..` in keys. object_store 0.14.2 fails the whole listing
 /// on one such key or common prefix, and has no option to skip it (`TryFrom<ListResponse>` in its
 /// `client/s3.rs`).
-fn only_backups(page: &str) -> String {
+fn only_content(page: &str, content: Content) -> String {
     let objects = retain_elements(page, "CommonPrefixes", |_| false);
-    retain_elements(&objects, "Contents", |object| backup_name(object).is_some())
+    retain_elements(&objects, "Contents", |object| {
+        key(object).is_some_and(|key| content.is_listed(key))
+    })
 }
 
-fn backup_name(object: &str) -> Option<Name> {
+fn key(object: &str) -> Option<&str> {
     let (key, _) = object.split_once("<Key>")?.1.split_once("</Key>")?;
-    Name::parse(key.rsplit('/').next()?)
+    Some(key)
 }
 
 /// Keeps only the `tag` elements whose content passes `keep`. Keys cannot imitate a tag, since XML
 /// escapes `<` in text.
-fn retain_elements(xml: &str, tag: &str, keep: fn(&str) -> bool) -> String {
+fn retain_elements(xml: &str, tag: &str, keep: impl Fn(&str) -> bool) -> String {
     let open = format!("<{tag}>");
     let close = format!("</{tag}>");
     xml.split_inclusive(close.as_str())
