@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
+use hydrascale_api_types::audit::SUDO_USER;
 use hydrascale_api_types::dry_run::{DryRun, IF_EFFECTS};
 use hydrascale_api_types::enforcement::REPORT_ENFORCERS;
 use hydrascale_api_types::health::HEALTH;
@@ -26,7 +27,7 @@ use hydrascale_api_types::{Call, File, Method, NoBody};
 use hydrascale_config::{ApiSecret, ClientConfig};
 use hydrascale_net::http_client::{self, Connector, Stream, TlsError};
 use hydrascale_net::tailnet_path::tailnet_url;
-use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, IF_MATCH};
+use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, IF_MATCH};
 use hyper::{HeaderMap, Request, StatusCode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -44,6 +45,9 @@ pub(crate) use self::review::{Batch, Question, Review, WriteMode};
 const RESPONSE_BYTES_MAX: usize = 512 << 20;
 /// Time after which a change passes over a silent replica, unless it is the last one.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Fields of a request's body, each with the flag that sets it.
+pub(crate) type FieldFlags = &'static [(&'static str, &'static str)];
 
 /// Error of a request to the REST API.
 #[derive(Debug, thiserror::Error)]
@@ -151,6 +155,7 @@ struct ApiRequest<'a> {
     if_effects: Option<&'a str>,
     /// Headers that replace the usual ones.
     headers: Option<&'a HeaderMap>,
+    flags: FieldFlags,
 }
 
 impl<'a> ApiRequest<'a> {
@@ -164,6 +169,7 @@ impl<'a> ApiRequest<'a> {
             if_match: None,
             if_effects: None,
             headers: None,
+            flags: &[],
         }
     }
 
@@ -186,6 +192,19 @@ impl ApiResponse {
             true => decode(&self.address, &self.body),
             false => Err(ClientError::Refused(self.problem())),
         }
+    }
+
+    /// Like [`Self::decode`], but the refusal of a field starts with the field's flag.
+    fn decode_for<R: DeserializeOwned>(&self, request: &ApiRequest<'_>) -> Result<R, ClientError> {
+        self.decode().map_err(|error| {
+            let Problem { errors, .. } = serde_json::from_slice(&self.body).unwrap_or_default();
+            let invalid =
+                errors.iter().flatten().find_map(|error| error.location.rsplit('.').next());
+            match request.flags.iter().find(|(field, _)| Some(*field) == invalid) {
+                Some((_, flag)) => ClientError::Refused(format!("{flag}: {error}")),
+                None => error,
+            }
+        })
     }
 
     fn problem(&self) -> String {
@@ -299,6 +318,16 @@ impl ApiClient {
         self.request(&request).await
     }
 
+    /// Like [`Self::send`], for a body whose fields come from these flags.
+    pub(crate) async fn send_flags<Q: Serialize, R: DeserializeOwned>(
+        &self,
+        call: &Call<Q, R>,
+        body: &Q,
+        flags: FieldFlags,
+    ) -> Result<R, ClientError> {
+        self.request(&ApiRequest { flags, ..ApiRequest::with_body(call, body)? }).await
+    }
+
     async fn request<R: DeserializeOwned>(
         &self,
         request: &ApiRequest<'_>,
@@ -307,7 +336,7 @@ impl ApiClient {
             true => Box::pin(self.write_and_collect(request)).await?,
             false => self.deliver(request).await?,
         };
-        response.decode()
+        response.decode_for(request)
     }
 
     /// Sends a request to the first address that can serve it.
@@ -378,6 +407,11 @@ impl ApiClient {
         if let Some(key) = &self.api_key {
             builder = builder.header(AUTHORIZATION, format!("Bearer {}", key.expose()));
         }
+        let sudo_user =
+            std::env::var("SUDO_USER").ok().filter(|_| matches!(address, Address::Socket(_)));
+        if let Some(name) = sudo_user.and_then(|name| HeaderValue::try_from(name).ok()) {
+            builder = builder.header(SUDO_USER, name);
+        }
         if let Some(etag) = request.if_match {
             builder = builder.header(IF_MATCH, format!("\"{}\"", etag.trim_matches('"')));
         }
@@ -440,12 +474,19 @@ fn check_status(address: &Address, status: StatusCode, body: Bytes) -> Attempt {
 struct Problem {
     detail: Option<String>,
     message: Option<String>,
+    errors: Option<Vec<InvalidField>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct InvalidField {
+    location: String,
 }
 
 /// Returns the error text of a response: `detail` or `message`, depending on the version of
 /// headscale's API, or else the start of the body.
 fn problem(status: StatusCode, bytes: &Bytes) -> String {
-    let Problem { detail, message } = serde_json::from_slice(bytes).unwrap_or_default();
+    let Problem { detail, message, .. } = serde_json::from_slice(bytes).unwrap_or_default();
     let sentence =
         detail.into_iter().chain(message.map(without_location)).find(|text| !text.is_empty());
     sentence.unwrap_or_else(|| {

@@ -7,6 +7,7 @@
 
 mod args;
 mod client;
+mod columns;
 pub mod commands;
 mod context;
 mod csv;

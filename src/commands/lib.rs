@@ -7,6 +7,7 @@
 //! 1 for every other error.
 
 mod args;
+mod audit;
 mod backup;
 mod cluster;
 mod command;
@@ -30,6 +31,7 @@ use std::path::Path;
 
 use hydrascale_cli::Output;
 use hydrascale_cli::commands::access::AccessCommand;
+use hydrascale_cli::commands::audit::AuditCommand;
 use hydrascale_cli::program::{self, CommonCommand, Invocation, block_on};
 use hydrascale_config::{Config, DirContent, Environment};
 use hydrascale_demo::DemoArgs;
@@ -104,6 +106,11 @@ fn execute(command: Command, call: Invocation<'_, '_>, hooks: &Hooks) -> anyhow:
             if args.backup.is_some() =>
         {
             block_on(backup::access_report::run(args, &mut call.context()))
+        }
+        Command::Common(CommonCommand::Audit(AuditCommand::Verify(args)))
+            if args.bucket.is_some() =>
+        {
+            block_on(audit::verify(args, &mut call.context()))
         }
         Command::Common(command) => command.run(call),
         Command::Setup(args) => {

@@ -26,8 +26,10 @@ mod policy_edit;
 mod prune;
 mod releases;
 mod removal;
+mod reviews;
 mod settings;
 mod status;
+mod streams;
 mod tables;
 mod transfer;
 mod typed_values;
@@ -170,6 +172,14 @@ async fn serve_with_keys(world: TestTailnet) -> String {
         let _world = world;
         axum::serve(listener, router).await.unwrap();
     });
+    address
+}
+
+/// Serves a router on a free port, and returns its URL.
+async fn listen(router: Router) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(axum::serve(listener, router).into_future());
     address
 }
 

@@ -23,6 +23,7 @@ impl ApiClient {
             body,
             if_match: None,
             if_effects: None,
+            flags: &[],
             headers: Some(headers),
         };
         let ApiResponse { status, body, .. } = self.deliver(&request).await?;

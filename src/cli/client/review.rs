@@ -186,7 +186,7 @@ impl ApiClient {
     }
 
     async fn require_dry_run(&self, request: &ApiRequest<'_>) -> Result<DryRun, ClientError> {
-        self.waiting_longer(DRY_RUN_TIME).deliver_dry_run(request).await?.decode()
+        self.waiting_longer(DRY_RUN_TIME).deliver_dry_run(request).await?.decode_for(request)
     }
 
     async fn deliver_dry_run(&self, request: &ApiRequest<'_>) -> Result<ApiResponse, ClientError> {

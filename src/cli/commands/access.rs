@@ -1,7 +1,9 @@
 //! The `access` commands.
 
 mod groups;
+mod history;
 mod report;
+mod reviews;
 
 use std::time::Duration;
 
@@ -16,6 +18,7 @@ use hydrascale_api_types::access::{
 
 pub use self::groups::{GroupsCommand, SetArgs};
 pub use self::report::ReportArgs;
+pub use self::reviews::{ChangeArgs, DecideArgs, ReviewsCommand, StartArgs};
 use super::users;
 use crate::args::parse_group;
 use crate::client::ApiClient;
@@ -77,8 +80,11 @@ pub enum AccessCommand {
         #[command(flatten)]
         terms: Terms,
     },
-    /// List the people and tagged nodes that can reach a destination
+    /// List the people and tagged nodes that can reach a destination, now or in the past
     Report(ReportArgs),
+    /// Let reviewers confirm or reject the access that people have
+    #[command(subcommand)]
+    Reviews(ReviewsCommand),
     /// Manage the groups that users can request
     #[command(subcommand)]
     Groups(GroupsCommand),
@@ -168,6 +174,7 @@ pub async fn run(command: AccessCommand, context: &mut Context<'_, '_>) -> anyho
     let (which, request) = match command {
         AccessCommand::Groups(command) => return groups::run(command, context).await,
         AccessCommand::Report(args) => return args.run(context).await,
+        AccessCommand::Reviews(command) => return Box::pin(reviews::run(command, context)).await,
         AccessCommand::List { all } => return list(all, context).await,
         AccessCommand::Request { terms, wait } => return request(terms, wait, context).await,
         AccessCommand::Approve { which, duration } => {

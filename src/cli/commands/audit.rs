@@ -1,12 +1,14 @@
 //! The `audit` commands.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+mod copy;
+mod streams;
+mod verify;
 
-use anyhow::Context as _;
+use std::collections::BTreeMap;
+
 use clap::{Args, Subcommand};
 use hydrascale_api_types::audit::{
-    AuditRecord, AuditResult, FieldChange, LIST_AUDIT_RECORDS, RecordsResponse, Verifier,
+    AuditRecord, AuditResult, FieldChange, LIST_AUDIT_RECORDS, RecordsResponse,
 };
 use hydrascale_api_types::session::GET_SESSION;
 use hydrascale_api_types::tailnets::LIST_TAILNETS;
@@ -14,6 +16,9 @@ use hydrascale_api_types::users::LIST_USERS;
 use hydrascale_api_types::{Call, NoBody};
 use hydrascale_types::Timestamp;
 
+pub use self::copy::{CopyError, LogCopy};
+pub use self::streams::{StreamArgs, StreamsCommand};
+pub use self::verify::VerifyArgs;
 use super::status;
 use crate::client::ApiClient;
 use crate::context::Context;
@@ -35,10 +40,10 @@ pub enum AuditCommand {
         filter: Filter,
     },
     /// Verify the hash chains to check that no record was edited or removed
-    Verify {
-        /// File from `audit export` [default: the records of the cluster]
-        file: Option<PathBuf>,
-    },
+    Verify(VerifyArgs),
+    /// Manage streams, which send the audit log to other systems
+    #[command(subcommand)]
+    Streams(StreamsCommand),
 }
 
 /// Arguments of `audit list`.
@@ -49,6 +54,10 @@ pub struct ListArgs {
     /// Number of records, at most 1000
     #[arg(long, default_value_t = 50)]
     limit: u32,
+    /// Also show routine successes, such as scheduled backups. The table omits them unless you
+    /// filter by actor, action, target or object; -o and `audit export` always have them
+    #[arg(long)]
+    all: bool,
 }
 
 /// Conditions on the records of `audit list` and `audit export`.
@@ -99,7 +108,8 @@ pub async fn run(command: AuditCommand, context: &mut Context<'_, '_>) -> anyhow
                 |record: &AuditRecord| Ok(writeln!(out, "{}", serde_json::to_string(record)?)?);
             for_each_record(api, after, &filter, print).await
         }
-        AuditCommand::Verify { file } => verify(file.as_deref(), context).await,
+        AuditCommand::Verify(args) => args.run(context).await,
+        AuditCommand::Streams(command) => Box::pin(streams::run(command, context)).await,
     }
 }
 
@@ -120,48 +130,15 @@ async fn for_each_record(
     Ok(())
 }
 
-async fn verify(file: Option<&Path>, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let mut verifier = Verifier::default();
-    match file {
-        Some(path) => verify_file(path, &mut verifier)?,
-        None => {
-            let push = |record: &AuditRecord| Ok(verifier.push(record)?);
-            for_each_record(context.api()?, 0, &Filter::default(), push).await?;
-        }
-    }
-    let chains = verifier.finish()?;
-    anyhow::ensure!(!chains.is_empty(), "there are no records to verify");
-    let mut table = Table::new(&["Chain", "Records", "First", "Last", "Last hash"]);
-    for chain in &chains {
-        let start = if chain.is_complete { "" } else { " (older ones are absent)" };
-        let cells = [
-            chain.chain.clone(),
-            chain.records.to_string(),
-            format!("{}{start}", chain.first_id),
-            chain.last_id.to_string(),
-            chain.last_hash.clone(),
-        ];
-        table.row(cells.map(Cell::from));
-    }
-    context.out.list(&table, &chains)
-}
-
-fn verify_file(path: &Path, verifier: &mut Verifier) -> anyhow::Result<()> {
-    let unreadable = || format!("cannot read {}", path.display());
-    let text = hydrascale_runtime::text::read(path).with_context(unreadable)?;
-    for (number, line) in (1_u64..).zip(text.lines()) {
-        let record: AuditRecord = serde_json::from_str(line)
-            .with_context(|| format!("line {number} is not a record of `audit export`"))?;
-        verifier.push(&record)?;
-    }
-    Ok(())
-}
-
 async fn list(args: ListArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let ListArgs { filter, limit } = args;
+    let ListArgs { filter, limit, all } = args;
+    let is_selective = [&filter.actor, &filter.action, &filter.target, &filter.object]
+        .iter()
+        .any(|text| text.is_some());
+    let hides_routine = context.out.is_text() && !all && !is_selective;
+    let call = build_call(&filter, limit).optional_query("routine", hides_routine.then_some(false));
     let is_reversed = filter.since.zip(filter.until).is_some_and(|(since, until)| since > until);
-    let RecordsResponse { records, next, .. } =
-        context.api()?.call(build_call(&filter, limit)).await?;
+    let RecordsResponse { records, next, .. } = context.api()?.call(call).await?;
     let names = match context.out.is_text() {
         true => Box::pin(fetch_names(context.api()?, &records)).await.unwrap_or_default(),
         false => BTreeMap::new(),

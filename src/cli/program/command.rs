@@ -95,7 +95,7 @@ pub enum CommonCommand {
     /// Manage the access policy
     #[command(subcommand)]
     Policy(PolicyCommand),
-    /// Request and approve temporary access, and report who has access
+    /// Request and approve temporary access, and report and review who has access
     #[command(subcommand)]
     Access(AccessCommand),
     /// List the credentials of all kinds, with their owners, rights and last use
@@ -119,7 +119,7 @@ pub enum CommonCommand {
     /// Set up, show and test single sign-on, and manage its grace period
     #[command(subcommand)]
     Oidc(OidcCommand),
-    /// Read the audit log
+    /// Read, verify and stream the audit log
     #[command(subcommand)]
     Audit(AuditCommand),
     /// Undo a change, or all changes of a credential or a user since a time

@@ -65,6 +65,7 @@ pub(super) fn add_flag(root: Command) -> Command {
     root.mut_subcommands(|command| match command.get_name() {
         // The identity provider belongs to the cluster.
         "oidc" => command.mut_subcommand("grace", add_to_writes),
+        "audit" => command.mut_subcommand("streams", add_to_writes),
         name if TAILNET_COMMANDS.contains(&name) => add_to_writes(command),
         _ => command,
     })

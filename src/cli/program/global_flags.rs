@@ -37,6 +37,7 @@ const TABLE_VERBS: &[&str] = &["deleted", "history", "hosts", "list", "list-rout
 /// Other commands that print a table.
 const WITH_TABLES: &[&str] = &[
     "access report",
+    "access reviews show",
     "audit verify",
     "cluster conflicts",
     "cluster reset-time",

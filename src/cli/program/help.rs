@@ -46,7 +46,7 @@ Most resources have the subcommands list, show, create and delete. Other common 
   policy    get, edit, set, check, diff, explain, history, rollback
   routes    approve, revoke
   dns       add, get, set, profiles, reset
-  access    request, approve, deny, grant, revoke
+  access    request, approve, deny, grant, revoke, report, reviews
   cluster   status, join-token create, drain, replace, remove, upgrade
 
 Names follow the subcommand, as in `nodes delete laptop phone`. Times look like 30d or 2027-01-31.

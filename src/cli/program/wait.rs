@@ -13,6 +13,7 @@ const ID: &str = "enforcers-wait";
 const REVOKING: &[&str] = &[
     "access groups delete",
     "access groups set",
+    "access reviews apply",
     "access revoke",
     "credentials revoke",
     "nodes approve-routes",

@@ -132,7 +132,7 @@ async fn start() -> [Environment; 2] {
 }
 
 /// Answers yes to a command, and returns all that it prints, as an error if it fails.
-fn run(person: &Environment, line: &str) -> Result<String, String> {
+pub(super) fn run(person: &Environment, line: &str) -> Result<String, String> {
     match call(person, &format!("hydrascale {line}"), "y\n") {
         (0, out, err) => Ok(err + &out),
         (_, _, err) => Err(err),

@@ -1,5 +1,7 @@
 //! Filters and values of `audit list` and `audit export`.
 
+use hydrascale_proto::state::v1::{AuditEntry, RecordAudit};
+
 use super::examples::{office, run};
 use super::forms::Replica;
 use super::{call, serve, start_replica};
@@ -14,6 +16,24 @@ fn a_period_is_given_by_ages_or_times() {
         let (code, out, err) =
             call(&replica.environment, &format!("hydrascale audit list {period}"), "");
         assert_eq!((code, out.contains("user.create")), (0, is_listed), "{period}: {out}{err}");
+    }
+}
+
+#[test]
+fn only_the_unfiltered_table_omits_routine_records() {
+    let replica = Replica::start(async |socket| {
+        let world = office().await;
+        let entry = AuditEntry {
+            actor: "backup schedule".to_owned(),
+            action: "routine.work".to_owned(),
+            ..AuditEntry::default()
+        };
+        world.propose(RecordAudit { entries: vec![entry] }).await;
+        serve(world, socket);
+    });
+    for line in ["list", "list --all", "list --action work", "list -o json", "export"] {
+        let text = run(&replica, &format!("audit {line}")).unwrap();
+        assert_eq!(text.contains("routine.work"), line != "list", "{line}: {text}");
     }
 }
 

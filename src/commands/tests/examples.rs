@@ -12,7 +12,7 @@ use tokio::runtime::Runtime;
 
 use super::backup::call_apart;
 use super::forms::Replica;
-use super::{call, environment, serve};
+use super::{LOG_DAY, call, environment, serve};
 
 const POLICY: &str = r#"{"groups": {"group:eng": ["alice@"], "group:leads": ["bob@"], "group:prod": []},
     "tagOwners": {"tag:ci": [], "tag:db": [], "tag:linux": [], "tag:server": []},
@@ -26,6 +26,8 @@ const OFFLINE: [&str; 5] =
     ["backup drill", "backup restore", "backup list", "cluster init", "config migrate"];
 /// Commands that need a signed-in user; `access.rs` runs their examples.
 const PERSONAL: [&str; 3] = ["access request", "access approve", "access deny"];
+/// Commands that need a reviewer or a receiver; `reviews.rs` and `streams.rs` run all their examples.
+const IN_SEQUENCE: [&str; 3] = ["access reviews", "audit streams", "audit verify --bucket"];
 /// The only example that no test can run: clients for Linux collect no socket statistics.
 const UNSUPPORTED: &str = "debug sockstats laptop";
 
@@ -131,6 +133,10 @@ fn substitute(word: &str, replica: &Replica, dir: &Path) -> Result<String, Strin
             items[0][field].as_str().ok_or_else(|| format!("{list}: no {field} in {json}"))?;
         return Ok(word.replace(id, real.trim_end_matches("-***")));
     }
+    // The history of access is on the log's clock.
+    if matches!(word, "2026-10-01" | "2026-11-15") {
+        return Ok(format!("{LOG_DAY}T15:06:40.123Z"));
+    }
     if !FILES.iter().any(|ending| word.ends_with(*ending)) {
         return Ok(word.replace("replica-", "local-"));
     }
@@ -161,6 +167,7 @@ fn run_elsewhere(script: &str) -> Vec<&str> {
     for command in OFFLINE.into_iter().chain(PERSONAL) {
         examples.push(first_example(command).unwrap());
     }
+    examples.extend(EXAMPLES.lines().filter(|line| is_example_of(&IN_SEQUENCE, line)));
     examples
 }
 

@@ -1,30 +1,32 @@
 //! The `access report` command.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::{bail, ensure};
 use clap::Args;
 use hydrascale_api_types::access::GET_ACCESS_REPORT;
+use hydrascale_api_types::access_history::{GET_ACCESS_HISTORY, GET_PAST_ACCESS};
+use hydrascale_api_types::{Call, NoBody};
 use hydrascale_policy::Engine;
 use hydrascale_policy::explain::{AccessReport, ReportQuery, ReportRow, access_report};
 use hydrascale_state::State;
 use hydrascale_types::Timestamp;
 
+use super::history;
+use crate::columns::{self, Column, variant};
 use crate::context::Context;
-use crate::table::{Table, or_empty};
-use crate::{csv, time};
+use crate::table::or_empty;
+use crate::time;
 
-/// Number of list items on one line of a table cell.
-const ITEMS_PER_LINE: usize = 3;
+/// Time that a report on the past gets in addition to `cli.timeout`: a replica's own limit.
+const HISTORY_TIME: Duration = Duration::from_secs(30);
 
-/// Heading of a column, and the items of its cell in a row.
-type Column = (&'static str, fn(&ReportRow) -> Vec<String>);
-
-const COLUMNS: [Column; 14] = [
+const COLUMNS: [Column<ReportRow>; 14] = [
     ("Name", |row| vec![row.name.clone()]),
-    ("Kind", |row| vec![format!("{:?}", row.kind).to_lowercase()]),
+    ("Kind", |row| variant(row.kind)),
     ("Devices", |row| row.devices.clone()),
-    ("Access", |row| vec![format!("{:?}", row.access).to_lowercase()]),
+    ("Access", |row| variant(row.access)),
     ("Source", |row| vec![row.source.clone()]),
     ("Destination", |row| vec![row.destination.clone()]),
     ("Hosts", |row| row.hosts.clone()),
@@ -52,11 +54,21 @@ pub struct ReportArgs {
     /// List only the access with this IP protocol, such as tcp
     #[arg(long)]
     proto: Option<String>,
+    /// List everyone who had access at any time since this one, such as 90d or 2026-10-01
+    #[arg(long, value_name = "TIME", value_parser = time::parse_start)]
+    since: Option<Timestamp>,
+    /// End of that period; a date means the start of that day [default: now]
+    #[arg(long, value_name = "TIME", value_parser = time::parse_past)]
+    until: Option<Timestamp>,
+    /// Report the access as it was at this time
+    #[arg(long, value_name = "TIME", value_parser = time::parse_start)]
+    #[arg(conflicts_with_all = ["since", "until"])]
+    at: Option<Timestamp>,
     /// Print CSV instead of a table
     #[arg(long)]
     csv: bool,
     /// Report the access at the time of this backup: a file, a directory or an s3:// URL
-    #[arg(long, value_name = "BACKUP")]
+    #[arg(long, value_name = "BACKUP", conflicts_with_all = ["since", "until", "at"])]
     pub backup: Option<PathBuf>,
 }
 
@@ -66,14 +78,33 @@ impl ReportArgs {
             self.backup.is_none(),
             "this executable cannot read backups; run the command with the server's executable"
         );
-        let call = GET_ACCESS_REPORT
-            .call([])
-            .optional_query("destination", self.destination.as_ref())
+        let api = context.api()?;
+        if let Some(at) = self.at {
+            let call = self.filtered(GET_PAST_ACCESS.call([])).query("at", at);
+            let report = api.waiting_longer(HISTORY_TIME).call(call).await?.0;
+            return print_past(&report, self.csv, context);
+        }
+        if self.since.or(self.until).is_some() {
+            ensure!(
+                self.until.is_none() || self.since <= self.until,
+                "--since is later than --until"
+            );
+            let call = self
+                .filtered(GET_ACCESS_HISTORY.call([]))
+                .optional_query("since", self.since)
+                .optional_query("until", self.until);
+            let history = api.waiting_longer(HISTORY_TIME).call(call).await?;
+            return history::print(&history, self.csv, context);
+        }
+        let report = api.call(self.filtered(GET_ACCESS_REPORT.call([]))).await?.0;
+        print(&report, self.csv, context)
+    }
+
+    fn filtered<R>(&self, call: Call<NoBody, R>) -> Call<NoBody, R> {
+        call.optional_query("destination", self.destination.as_ref())
             .optional_query("user", self.user.as_ref())
             .optional_query("group", self.group.as_ref())
-            .optional_query("proto", self.proto.as_ref());
-        let report = context.api()?.call(call).await?.0;
-        print(&report, self.csv, context)
+            .optional_query("proto", self.proto.as_ref())
     }
 
     /// Prints the report for a state that was saved at the time `at`.
@@ -91,35 +122,28 @@ impl ReportArgs {
             bail!("this version cannot read the policy in the backup: {errors}");
         }
         let report = access_report(&engine, &state, &query, at)?;
-        context.out.hint(&format!("Access at {}", time::format(report.at)));
-        print(&report, self.csv, context)
+        print_past(&report, self.csv, context)
     }
+}
+
+fn print_past(
+    report: &AccessReport,
+    as_csv: bool,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
+    context.out.hint(&format!("Access at {}", time::format(report.at)));
+    print(report, as_csv, context)
 }
 
 fn print(report: &AccessReport, as_csv: bool, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     context.warn(&report.warnings);
     let rows = &report.rows;
     if as_csv {
-        let mut text = csv::record(&COLUMNS.map(|(heading, _)| heading));
-        text.extend(
-            rows.iter().map(|row| csv::record(&COLUMNS.map(|(_, items)| items(row).join(", ")))),
-        );
-        return context.out.bytes(text.as_bytes());
+        return context.out.bytes(columns::csv(&COLUMNS, rows).as_bytes());
     }
     if rows.is_empty() {
         return context.out.result("No rule gives this access", report);
     }
-    let mut table = Table::new(&[]);
-    for _ in rows {
-        table.row([]);
-    }
-    for (heading, items) in COLUMNS {
-        table.optional_column(heading, rows, |row| wrap(&items(row)));
-    }
-    let text = table.render(context.out.table_style());
+    let text = columns::table(&COLUMNS, rows).render(context.out.table_style());
     context.out.result(&text, report)
-}
-
-fn wrap(items: &[String]) -> String {
-    Vec::from_iter(items.chunks(ITEMS_PER_LINE).map(|line| line.join(", "))).join(",\n")
 }
