@@ -54,6 +54,9 @@ pub(crate) fn group() -> Group {
         scenario("every form works with its defaults, for every role", |context| {
             Box::pin(run(context, "forms", Tls::Off))
         }),
+        scenario("two members review access, and an auditor exports its history", |context| {
+            Box::pin(run(context, "reviews", Tls::Off))
+        }),
     ];
     let release = [
         scenario("forms change only what was edited, and keep what was typed", |context| {

@@ -3,6 +3,7 @@ const assert = require('node:assert/strict');
 const { send } = require('./company');
 const { administer, ask, clientSees, createKey, setPolicy } = require('./fixture');
 const { startEndpoint } = require('./mock-endpoint');
+const { check } = require('./pages');
 
 const V2 = '/v2/tailnet/-';
 const POLICY = `{
@@ -40,6 +41,56 @@ async function createWebhook(admin, url) {
 
 /** Each starts on the page with which its name begins. */
 const CASES = {
+  async 'settings: a log stream shows the answer of its receiver, and a blank secret keeps the stored one'(admin) {
+    const endpoint = await startEndpoint();
+    await admin.click('Create log stream');
+    await admin.fill('Name', 'siem');
+    await admin.field('Format').selectOption('S3');
+    await check(admin, 'stream-form', [/Bucket Region .*Secret access key/]);
+    await admin.field('Format').selectOption('Splunk');
+    await admin.seeNo('Bucket');
+    await admin.fill('Token', 'first-token');
+    await admin.fill('URL', `${endpoint}/down`);
+    await admin.click('Create log stream');
+    await admin.page.locator('dialog :is(.error, .notice.bad)').filter({ hasText: '500' }).waitFor();
+    await admin.fill('URL', `${endpoint}/first`);
+    await admin.confirm('Create log stream');
+    await check(admin, 'streams', [/Log streams .*siem .*Delivering/]);
+    await choose(admin, 'log stream siem', 'Edit');
+    assert.equal(await admin.field('Token').inputValue(), '');
+    await admin.fill('URL', `${endpoint}/second`);
+    const isChange = (request) => request.method() === 'PATCH';
+    const [request] = await Promise.all([admin.page.waitForRequest(isChange), admin.confirm('Save')]);
+    assert.deepEqual(request.postDataJSON(), { url: `${endpoint}/second` });
+    assert.ok((await send(admin, 'GET /v1/log-stream')).streams[0].hasSecret);
+  },
+
+  async 'settings: a log stream whose holder has left can be taken over'(admin, open) {
+    const holder = await open();
+    await holder.enterAs('holder');
+    holder.key = await holder.page.evaluate(() => sessionStorage.getItem('hydrascale.key'));
+    const { user } = await send(holder, 'GET /v1/session');
+    await send(admin, `POST /v1/user/${user.id}/role/admin`);
+    const destination = { format: 'json', url: await startEndpoint() };
+    await send(holder, 'POST /v1/log-stream', { name: 'held', destination });
+    await holder.page.close();
+    await send(admin, `POST /v1/user/${user.id}/suspend`);
+    await admin.seeRow('held', 'Paused');
+    await choose(admin, 'log stream held', 'Take over');
+    await admin.confirm('Take over');
+    await admin.seeRow('held', 'Delivering');
+  },
+
+  async 'audit: routine work is hidden, except from a search and an export'(admin) {
+    const expectQuery = (pattern, step) => Promise.all([admin.page.waitForRequest(pattern), step()]);
+    await expectQuery(/audit\?.*routine=false/, () => admin.page.reload());
+    await admin.click('Export');
+    await expectQuery(/audit\?.*routine=true.*after=0/, () => admin.confirm('Export'));
+    await expectQuery(/audit\?.*target=web.*routine=true/, () => admin.fill('Target', 'web'));
+    await admin.fill('Target', '');
+    await expectQuery(/audit\?.*target=&.*routine=true/, () => admin.field('Show routine work').check());
+  },
+
   async 'dns: a split domain in another case does not replace the existing one'(admin) {
     await send(admin, `PATCH ${V2}/dns/split-dns`, { 'corp.example.com': [FIRST, SECOND] });
     await admin.click('Add split domain');
@@ -236,7 +287,7 @@ module.exports = async ({ open }) => {
   await admin.signIn(await createKey());
   for (const [name, run] of Object.entries(CASES)) {
     await admin.visit(name.split(':')[0]);
-    await run(admin).catch((error) => {
+    await run(admin, open).catch((error) => {
       error.stack = `${name}: ${error.stack}`;
       throw error;
     });

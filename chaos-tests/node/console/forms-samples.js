@@ -23,6 +23,8 @@ const LISTS = {
   versions: '/v1/policy/history',
   groups: '/v1/access/group',
   requests: '/v1/access/request',
+  reviews: '/v1/access/review',
+  streams: '/v1/log-stream',
   tailnets: '/v1/tailnet',
 };
 
@@ -43,7 +45,7 @@ const isValid = (key) => isSample(key) && !key.revoked && Date.parse(key.expirat
 class Samples {
   #count = 0;
 
-  /** `endpoint` is the URL for webhooks. */
+  /** `endpoint` is the URL for webhooks and log streams. */
   constructor(serverUrl, key, endpoint) {
     Object.assign(this, { serverUrl, key, endpoint });
   }
@@ -96,9 +98,13 @@ class Samples {
       await this.send('POST /v1/user', { name: `sample-${this.next()}` });
       await this.read();
     }
-    const missing = [...this.#tailnet(), ...this.#credentials(), ...this.#dns(), ...this.#access()].filter(
-      ([has]) => !has,
-    );
+    const missing = [
+      ...this.#tailnet(),
+      ...this.#credentials(),
+      ...this.#dns(),
+      ...this.#access(),
+      ...this.#audit(),
+    ].filter(([has]) => !has);
     for (const [, request, body] of missing) await (typeof request === 'string' ? this.send(request, body) : request());
     if (missing.length > 0) await this.read();
     return !hasUser || missing.length > 0;
@@ -202,6 +208,27 @@ class Samples {
     ];
   }
 
+  /** The review is about a user whom no form changes, and names the person of the session. */
+  async #startReview(name, reviewer) {
+    if (!this.state.users.users.some((user) => user.name === 'reviewed')) {
+      const { user } = await this.send('POST /v1/user', { name: 'reviewed' });
+      await this.send(`POST /v1/user/${user.id}/role/auditor`);
+    }
+    await this.send('POST /v1/access/review', { name, subjects: ['role:auditor'], reviewers: [reviewer] });
+  }
+
+  #audit() {
+    const { reviews, streams, users } = this.state;
+    const [name, reviewer] = [`sample-${this.next()}`, this.userId ?? users.users[0].id];
+    const isOpen = (review) =>
+      isSample(review.name) && review.state === 'open' && review.reviewers.some(({ id }) => id === reviewer);
+    const destination = { format: 'json', url: this.endpoint, secret: 'token' };
+    return [
+      [reviews.reviews.some(isOpen), () => this.#startReview(name, reviewer)],
+      [streams.streams.length > 0, 'POST /v1/log-stream', { name, destination }],
+    ];
+  }
+
   /**
    * Returns valid input by a pattern for "title: label"; the first match applies. A list has the choices to try. `isNeeded` marks a field that a form
    * needs although it is optional or has a default, and `isKept: false` one whose text the API does not return.
@@ -225,7 +252,8 @@ class Samples {
       [/: IPv4 address$/, `100.65.${number >> 8}.${number % 256}`],
       [/: (Group|Group or tag)$/, `group:${this.session}`],
       [/: (Members|Sources)$/, `${this.user.name}@`],
-      [/: Requesters$/, this.user.name],
+      [/: (Requesters|Reviewers)$/, this.user.name],
+      [/: Groups, tags and roles$/, 'role:auditor'],
       [/federated identity: Tags$/, 'tag:web', { isNeeded: true }],
       [/: Expiry$/, ['enable', '30']],
       [/: Destinations$/, 'tag:web'],

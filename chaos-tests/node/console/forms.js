@@ -17,7 +17,7 @@ const QUESTIONS = /\/dry-run\/|\/(check|validate|explain|chunks)\b/;
 const SAVES = /^(Save|Rename|Set role|Update draft)$/;
 const RAW_TEXT = /(^|[\s(])--[a-z]|expected [ui]\d+|at line \d+ column|\[object |undefined|NaN/;
 /** Properties that change by themselves. */
-const VOLATILE = ['lastSeen', 'lastUsed', 'queuedEvents'];
+const VOLATILE = ['lastSeen', 'lastUsed', 'queuedEvents', 'lastRecord', 'waitingSince'];
 
 const textOf = (state) => JSON.stringify(state, (name, value) => (VOLATILE.includes(name) ? undefined : value));
 const withoutNumbers = (text) => text.replace(/\b(?=[\da-f]{12}\b)\w+|\d+/g, 'N');
@@ -265,7 +265,16 @@ module.exports = async ({ open, serverUrl, program }) => {
     [],
   );
   // A finder that has stopped finding would report no problem.
-  for (const name of ['Create a webhook', 'Create a tailnet', 'Change the address', 'Add grant', 'Create OAuth client'])
+  for (const name of [
+    'Create a webhook',
+    'Create a tailnet',
+    'Change the address',
+    'Add grant',
+    'Create OAuth client',
+    'Create a log stream',
+    'Start an access review',
+    'Show history',
+  ])
     assert.ok(
       [...demo.submitted].some((one) => one.includes(name)),
       `the demo's session was not offered "${name}"`,

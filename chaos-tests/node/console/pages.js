@@ -55,6 +55,7 @@ const PAGES = {
   'policy?tab=history': [/Text Groups Grants History .*Current/],
   network: [/Who can reach whom.*tcp:8443/, /group:\s?finance tcp:443 tcp:8443 .*11 sources and 13 destinations/],
   access: [/Requests .*Make a group requestable/],
+  reviews: [/Reviews .*Start review .*No reviews yet/],
   tailnets: [/requires the scope tailnets,.* sudo hydrascale apikeys link --scope all,tailnets/],
   logins: [/Pending logins .*phone .*Register Reject .*No nodes need approval\. .*No pending SSH checks\./],
   keys: [/Pre-auth keys API keys Sessions Automation .*hskey-auth-/, /alice Reusable gateway and 1 more/],
@@ -68,7 +69,9 @@ const PAGES = {
     /API key \w+ changed the tags of router-\d tags tag:router user ben\.lovelace/,
   ],
   'keys?tab=automation': [/No OAuth client yet\. .*Federated identities/],
-  settings: [/Device approval .*Key lifetime .*OpenID Connect .*Issuer http.*admin: ops .*Every 1 hour.*SCIM Off/],
+  settings: [
+    /Device approval .*Key lifetime .*OpenID Connect .*Issuer http.*admin: ops .*Every 1 hour.*SCIM Off.*No log streams/,
+  ],
 };
 
 module.exports = async ({ open, serverUrl }) => {

@@ -26,6 +26,8 @@ export interface Field {
   picker?: Picker;
   value?: string | boolean;
   hint?: string;
+  /** Example that an empty field shows. */
+  placeholder?: string;
   isOptional?: boolean;
   /** Value that another field must have for this one to be a part of the form. */
   shownIf?: { name: string; value: string };
@@ -174,6 +176,7 @@ function Input({ id, field, error }: { id: string; field: Field; error?: string 
   const text = {
     ...common,
     defaultValue,
+    placeholder: field.placeholder,
     required: !field.isOptional,
     autocapitalize: 'off',
     spellcheck: false,

@@ -11,6 +11,7 @@ import { PAGES, type PageEntry, findPage, isReadable } from './pages';
 import { waitingCount } from './pages/logins';
 import { routerCount } from './pages/routes';
 import { askAboutDraft } from './policy/leave';
+import { hasReviews, reviewCount } from './reviews/list';
 import { link, replacePage, route } from './route';
 import { signOut } from './sign_in';
 import { Switcher } from './switcher';
@@ -18,7 +19,12 @@ import { Button, Icon, Logo, Page } from './ui';
 import { userName } from './users/name';
 
 /** Numbers of things that wait for the session, by the page. */
-const COUNTERS: Record<string, () => number> = { access: decisionCount, logins: waitingCount, routes: routerCount };
+const COUNTERS: Record<string, () => number> = {
+  access: decisionCount,
+  reviews: reviewCount,
+  logins: waitingCount,
+  routes: routerCount,
+};
 
 /** Anchors of the guides, by the page. */
 const GUIDES: Record<string, string> = {
@@ -32,6 +38,7 @@ const GUIDES: Record<string, string> = {
   policy: 'write-a-policy',
   network: 'write-a-policy-find-out-why-a-connection-fails',
   access: 'grant-temporary-access',
+  reviews: 'prepare-for-an-audit',
   logins: 'manage-nodes-require-approval-for-new-nodes',
   keys: 'use-the-api',
   cluster: 'troubleshoot-cluster',
@@ -112,7 +119,8 @@ function Finder() {
 }
 
 function Navigation({ onNavigate }: { onNavigate: () => void }) {
-  const parts = Object.entries(PAGES).map(([heading, pages]) => [heading, pages.filter(isReadable)] as const);
+  const isListed = (entry: PageEntry) => isReadable(entry) && (entry.path !== 'reviews' || hasReviews());
+  const parts = Object.entries(PAGES).map(([heading, pages]) => [heading, pages.filter(isListed)] as const);
   const { user, role, actor } = live.session!;
   const { page } = route();
   const entry = ({ path, title, icon }: PageEntry) => {

@@ -5,6 +5,7 @@ import './styles/frame.css';
 import './styles/controls.css';
 import './styles/content.css';
 import './styles/guides.css';
+import './styles/print.css';
 import { render } from 'preact';
 import { useLayoutEffect } from 'preact/hooks';
 import { storedKey } from './api';

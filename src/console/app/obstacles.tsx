@@ -25,7 +25,7 @@ const CHANGE_SCOPES: Record<string, string[]> = {
   keys: ['auth_keys', 'api_access_tokens', 'oauth_keys', 'federated_keys'],
   cluster: ['cluster', 'cluster:secrets'],
   tailnets: ['tailnets'],
-  settings: ['feature_settings', 'webhooks', 'policy_file'],
+  settings: ['feature_settings', 'webhooks', 'policy_file', 'logs:configuration'],
 };
 
 /** Returns the user of the session if that user has no rights at present. */

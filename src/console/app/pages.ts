@@ -3,6 +3,7 @@
 import {
   Activity,
   Boxes,
+  ClipboardCheck,
   FileLock2,
   Globe,
   Hourglass,
@@ -32,6 +33,7 @@ import { Machines } from './pages/machines';
 import { Network } from './pages/network';
 import { OwnNodes } from './pages/own';
 import { Policy } from './pages/policy';
+import { Reviews } from './pages/reviews';
 import { Routes } from './pages/routes';
 import { Services } from './pages/services';
 import { Settings } from './pages/settings';
@@ -74,6 +76,7 @@ export const PAGES: Record<string, PageEntry[]> = {
     page('policy', 'Policy', FileLock2, Policy, 'policy_file'),
     page('network', 'Network', Waypoints, Network, 'policy_file'),
     page('access', 'Requests', Hourglass, Access, PERSON, 'policy_file'),
+    page('reviews', 'Reviews', ClipboardCheck, Reviews, PERSON, 'logs:configuration'),
     page('logins', 'Logins', LogIn, Logins, 'devices:core'),
     page('keys', 'Keys', KeyRound, Keys, 'auth_keys', 'api_access_tokens', 'oauth_keys', 'federated_keys'),
   ],
@@ -81,7 +84,7 @@ export const PAGES: Record<string, PageEntry[]> = {
     page('cluster', 'Cluster', Activity, Cluster, 'cluster'),
     page('tailnets', 'Tailnets', Layers, Tailnets, 'tailnets'),
     page('audit', 'Audit log', ScrollText, Audit, 'logs:configuration'),
-    page('settings', 'Settings', Gear, Settings, 'feature_settings', 'webhooks', 'policy_file'),
+    page('settings', 'Settings', Gear, Settings, 'feature_settings', 'webhooks', 'policy_file', 'logs:configuration'),
   ],
 };
 

@@ -63,7 +63,7 @@ const pickScopes: Picker = (chosen, choose) => {
       {readable.map(([area, title]) => (
         <div key={area}>
           <span>{title}</span>
-          {area !== 'logs:configuration' && toggle(area, area, 'Write', title)}
+          {toggle(area, area, 'Write', title)}
           {toggle(area, `${area}:read`, 'Read', title)}
         </div>
       ))}

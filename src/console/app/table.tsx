@@ -53,11 +53,13 @@ interface TableProps<T> {
   order?: Order;
   /** Last cell of a row, usually a `Menu`. */
   actions?: Cell<T>;
+  /** True if a long table is shown at once, as for printing. */
+  showsAll?: boolean;
 }
 
 /** Table whose rows become cards on a narrow screen. */
-export function Table<T>({ rows, columns, empty, id, actions, ...first }: TableProps<T>) {
-  const [shown, setShown] = useState(ROWS_PER_STEP);
+export function Table<T>({ rows, columns, empty, id, actions, showsAll, ...first }: TableProps<T>) {
+  const [shown, setShown] = useState(showsAll ? Infinity : ROWS_PER_STEP);
   const [order, setOrder] = useState(first.order);
   if (rows.length === 0) return typeof empty === 'string' ? <p class="empty">{empty}</p> : <>{empty}</>;
   const by = order && columns[order.column];

@@ -107,6 +107,14 @@ export const withLocalTimes = (text: string) =>
       : new Date(time).toLocaleString(undefined, { dateStyle: 'medium', timeStyle: 'short' }),
   );
 
+let exactFormat: Intl.DateTimeFormat | undefined;
+
+/** Returns a time for an auditor: to the second, and with its time zone. */
+export const exactTime = (time: string) =>
+  (exactFormat ??= new Intl.DateTimeFormat(undefined, { dateStyle: 'medium', timeStyle: 'long' })).format(
+    new Date(time),
+  );
+
 /** Rewords the position in a message about the policy, for a form that does not show the policy. */
 export const withPolicyLine = (message: string) =>
   message.replace(/^line (\d+), column \d+: (.*)$/s, '$2 (line $1 of the policy)');

@@ -37,6 +37,7 @@ const TARGETS = [
   [/^(key|preauthkey)\.create/, 'pre-auth key 0a1b, user 2, reusable', ''],
   [/^key/, 'key k1'],
   [/^lock/, 'Tailnet Lock'],
+  [/^log_stream/, 'log stream siem'],
   [/^node\.login/, 'node 7 (db)', 'new device, pre-auth key 3'],
   [/^node\.move/, 'node 7 (db), to user 2', 'node 9'],
   [/^node\.prune/, 'not seen for 90d', ''],
@@ -47,6 +48,9 @@ const TARGETS = [
   [/^policy/, 'policy 3', ''],
   [/^preauthkey/, 'preauthkey 3', ''],
   [/^reservation/, 'host:web', ''],
+  [/^review\.start/, 'review Production', ''],
+  [/^review\.decide/, 'review 1 (Production), keep 2 items'],
+  [/^review/, 'review 1 (Production)'],
   [/^scim\.group/, 'group ops (1 added, 0 removed) +ann'],
   [/^scim\.user/, 'user ann'],
   [/^service\..*approval/, 'name svc:web, node 7 (db)'],
@@ -123,6 +127,11 @@ test('the actor of each sign-in is the person', () => {
   for (const recorded of ['API key 0a1b of user 2 (ann)', 'user 2 (ann)'])
     assert.deepEqual(personOf(recorded), { actor: 'user:2', name: 'ann' });
   assert.equal(personOf('operator: API key 0a1b of user 2 (ann)').actor, 'operator: API key 0a1b of user 2 (ann)');
+});
+
+test('the person behind sudo is named first, and is not taken for a user of the tailnet', () => {
+  assert.deepEqual(actorOf({ actor: 'local socket, uid 0, login ann' }), ['ann (local socket, uid 0)']);
+  assert.deepEqual(actorOf({ actor: 'local socket, uid 0' }), ['local socket, uid 0']);
 });
 
 test('a target shows no JSON, and does not repeat the changes', () => {

@@ -37,13 +37,13 @@ function terms({ access, approvers, until }: Row) {
   ];
 }
 
+export const allowed = ({ ports, sshUsers }: Row) =>
+  sshUsers.length > 0 ? `SSH as ${list(sshUsers)}` : list(ports.map((port) => (port === '*' ? 'All ports' : port)));
+
 const COLUMNS = {
   Who: (row: Row) => (row.kind === 'user' ? [<a href={userLink(row)}>{row.name}</a>, names(row.devices)] : row.name),
   To: (row: Row) => [row.destination, names(row.hosts)],
-  Allows: ({ ports, sshUsers, notes }: Row) => [
-    sshUsers.length > 0 ? `SSH as ${list(sshUsers)}` : list(ports.map((port) => (port === '*' ? 'All ports' : port))),
-    <small>{list(notes)}</small>,
-  ],
+  Allows: (row: Row) => [allowed(row), <small>{list(row.notes)}</small>],
   Access: terms,
   Rule: ({ line, source }: Row) => [
     line > 0 ? <a href={link('policy', { line: `${line}` })}>Line {line}</a> : 'Default',
@@ -68,16 +68,29 @@ const CSV_COLUMNS: Record<string, (row: Row) => unknown> = {
   Notes: (row) => list(row.notes),
 };
 
-function Exports({ report }: { report: Report }) {
-  const save = (name: string, type: string, text: string) => download(name, new Blob([text], { type }));
+interface ExportsProps<T> {
+  /** Name of the files, without the extension. */
+  name: string;
+  /** Completes the names of the buttons for screen readers. */
+  about?: string;
+  columns: Record<string, (row: T) => unknown>;
+  report: { rows: T[] };
+}
+
+export function Exports<T>({ name, about, columns, report }: ExportsProps<T>) {
+  const button = (format: string, type: string, text: () => string) => (
+    <Button
+      icon={Download}
+      label={about && `Export ${format} ${about}`}
+      onClick={() => download(`${name}.${format.toLowerCase()}`, new Blob([text()], { type }))}
+    >
+      Export {format}
+    </Button>
+  );
   return (
     <>
-      <Button icon={Download} onClick={() => save('access.csv', 'text/csv', csvOf(CSV_COLUMNS, report.rows))}>
-        Export CSV
-      </Button>
-      <Button icon={Download} onClick={() => save('access.json', 'application/json', JSON.stringify(report))}>
-        Export JSON
-      </Button>
+      {button('CSV', 'text/csv', () => csvOf(columns, report.rows))}
+      {button('JSON', 'application/json', () => JSON.stringify(report))}
     </>
   );
 }
@@ -89,7 +102,10 @@ export function AccessReport({ title, query }: { title: string; query: Query }) 
   const report = read<Report>(`/v1/access/report?${new URLSearchParams(query)}`);
   const show = ({ rows }: Report) => <Table rows={rows} columns={COLUMNS} empty="No rules currently grant access." />;
   return (
-    <Section title={title} actions={report.data && <Exports report={report.data} />}>
+    <Section
+      title={title}
+      actions={report.data && <Exports name="access" columns={CSV_COLUMNS} report={report.data} />}
+    >
       <Loaded from={report} show={show} />
     </Section>
   );

@@ -6,7 +6,7 @@ import { exactDuration, grouped, parseDuration, rate, size, withLocalTimes } fro
 const SETTING = /^(limit of )?[a-z_]+\.[a-z_\d.]+$/;
 const SWITCH =
   /^(device[ _]approval|member page|automatic updates|MagicDNS|override local DNS|certificates|SCIM of .*)$/;
-const STATE = /^(authorized|suspended|deleted|drained)$/;
+const STATE = /^(authorized|suspended|deleted|drained|repeats)$/;
 
 export function fieldName(field: string) {
   if (field === 'authorized') return 'approved';

@@ -12,6 +12,7 @@ export const ACTIONS: Record<string, string> = {
   'admin.sign_in': 'signed|sign in',
   'api.authenticate': 'used|use the API',
   'api.dry_run': 'previewed|preview a change',
+  'audit.skip': 'skipped|skip the IDs that records after the backup may have had',
   'audit.trim': 'deleted|delete old audit records',
   'cli_login.approve': 'approved|approve a command-line login on %',
   'cli_login.reject': 'rejected|reject a command-line login on %',
@@ -87,8 +88,13 @@ export function partsOf(text: string, record?: AuditRecord): Part[] {
 }
 
 /** Returns the actor of a record. For the key of a user, that is the user. */
-export const actorOf = ({ actor }: AuditRecord) =>
-  partsOf(withoutEmptyName(actor).replace(/^API key \S+ of (?=user )/, ''));
+export function actorOf({ actor, action }: AuditRecord): Part[] {
+  if (action === 'audit.skip') return ['A restore of the cluster from a backup'];
+  // The login is an account of the replica's host, and not a user of the tailnet.
+  const [, socket, login] = /^(local socket, uid \d+), login (.+)$/s.exec(actor) ?? [];
+  if (login) return [`${login} (${socket})`];
+  return partsOf(withoutEmptyName(actor).replace(/^API key \S+ of (?=user )/, ''));
+}
 
 export const withoutEmptyName = (actor: string) => actor.replace(/ \(\)$/, '');
 

@@ -14,6 +14,7 @@ const NOUNS: Record<string, string> = {
   client: 'an OAuth client',
   grace: 'users',
   join_token: 'a join token',
+  log_stream: 'a log stream',
   preauthkey: 'a pre-auth key',
   reservation: 'a reserved name',
 };

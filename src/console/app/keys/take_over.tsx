@@ -25,20 +25,29 @@ export async function offerTakeOver({ stopped = [], warnings = [] }: { stopped?:
   const content = (
     <>
       <Warnings texts={warnings} />
-      <p>A credential that you take over gets a new secret, and works for as long as you have its rights.</p>
+      <p>
+        A credential that you take over works for as long as you have its rights. It gets a new secret, unless it is a
+        log stream.
+      </p>
     </>
   );
   async function action(values: Values) {
     if (Object.keys(values).length === 0) throw new ApiError('Choose the credentials to take over, or cancel.');
     const results = [];
     // A failure must not lose the secrets that were already replaced.
-    for (const { id, name } of offered.filter((entity) => entity.id in values)) {
+    for (const { id, kind, name } of offered.filter((entity) => entity.id in values)) {
       const result = await takeOver(id).then(
-        (key) => <Code text={key} what={`the secret of ${name}`} />,
+        (key) =>
+          kind === 'stream' ? (
+            <p>The log stream continues, with the secret of its receiver.</p>
+          ) : (
+            <Code text={key} what={`the secret of ${name}`} />
+          ),
         (error) => <Warnings texts={[error.message]} />,
       );
       results.push(<h3>{name}</h3>, result);
     }
+    if (Object.keys(values).every((id) => id.startsWith('stream:'))) return openDialog({ title, content: results });
     openDialog({ title: 'New secrets', content: [<p>Copy them now. They will not be shown again.</p>, results] });
   }
   const fields = await Promise.all(offered.map(fieldOf));

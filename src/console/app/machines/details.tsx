@@ -3,6 +3,7 @@
 import './details.css';
 import { Radio, SearchX } from 'lucide-preact';
 import { useState } from 'preact/hooks';
+import { AccessOverTime } from '../access/history';
 import { AccessReport } from '../access/report';
 import { asError, call, path } from '../api';
 import { History } from '../audit/history';
@@ -84,6 +85,10 @@ function Found({ machine, all }: { machine: Machine; all: Machine[] }) {
         </div>
       </div>
       <AccessReport title="Who has access" query={{ destination: `id:${machine.id}` }} />
+      <AccessOverTime
+        summary="Who could reach this node at any time in a period."
+        query={{ destination: `id:${machine.id}` }}
+      />
       <History target={`node ${machine.id}`} />
     </Page>
   );

@@ -13,10 +13,12 @@ import { Menu } from '../menu';
 import { link, route, setParameters } from '../route';
 import { useSettled } from '../settled';
 import type { AuditPage, AuditRecord } from '../types';
-import { Empty, Icon, Loaded, Page, Search } from '../ui';
+import { Badge, Empty, Icon, Loaded, Page, Search } from '../ui';
 import { UndoMenu, canUndo, undoByActor } from '../undo/records';
 
-const FILTERS = ['actor', 'action', 'object', 'target', 'result', 'since', 'until'];
+/** Filters whose results always include routine work. */
+const SEARCHES = ['actor', 'action', 'object', 'target', 'record'];
+const FILTERS = [...SEARCHES, 'result', 'since', 'until', 'routine'];
 const PAGE_RECORDS = '50';
 const EXPORT_PAGE_RECORDS = '1000';
 const PERIODS_IN_HOURS = { 'Last hour': 1, 'Last 24 hours': 24, 'Last 7 days': 168, 'Last 30 days': 720 };
@@ -30,6 +32,8 @@ const AREAS = {
   Services: 'service.',
   DNS: 'dns.',
   Webhooks: 'webhook.',
+  'Log streams': 'log_stream.',
+  Reviews: 'review.',
   Configuration: 'config.',
   Cluster: 'cluster.',
   Replicas: 'replica.',
@@ -38,20 +42,31 @@ const RESULTS = { Done: 'done', Requested: 'requested', Refused: 'refused' };
 
 type Filters = Record<string, string>;
 
-const filterBy = (filters: Filters) => setParameters({ ...filters, before: '' });
+const filterBy = (filters: Filters) => setParameters({ ...filters, record: '', before: '' });
+
+const isSearch = (filters: Filters) => SEARCHES.some((name) => filters[name]);
+
+/** Returns the parameters of the API for a page. It selects a single record by the IDs around it. */
+function queryOf({ record, ...filters }: Filters, page: Filters) {
+  const around = /^[1-9]\d*$/.test(record) && { after: `${BigInt(record) - 1n}`, before: `${BigInt(record) + 1n}` };
+  return new URLSearchParams({ ...filters, ...page, ...around });
+}
 
 export function Audit() {
   const { query } = route();
   const filters: Filters = Object.fromEntries(FILTERS.map((name) => [name, query.get(name) ?? '']));
   const before = query.get('before') ?? '';
   const actor = useSettled(filters.actor);
-  const page = read<AuditPage>(`/v1/audit?${new URLSearchParams({ ...filters, actor, before, limit: PAGE_RECORDS })}`);
+  const routine = String(isSearch({ ...filters, actor }) || !!filters.routine);
+  const page = read<AuditPage>(`/v1/audit?${queryOf(filters, { actor, routine, before, limit: PAGE_RECORDS })}`);
   const actors = readActors().map(actorName);
   const show = ({ records, next }: AuditPage) => (
     <>
       {records.length === 0 && (
         <Empty icon={ScrollText} title="No records found">
-          Choose a longer period, or remove a filter.
+          {filters.record
+            ? `The audit log no longer has record ${filters.record}.`
+            : 'Choose a longer period, or remove a filter.'}
         </Empty>
       )}
       {[...new Set(records.map(dayOf))].map((day) => (
@@ -73,13 +88,21 @@ export function Audit() {
   );
   const dialog = () => ({
     title: 'Export the audit log',
-    content: <p>The file contains the matching records, oldest first, with one JSON object per line.</p>,
+    content: (
+      <p>
+        The file contains the matching records, oldest first, with one JSON object per line. It includes routine work.
+      </p>
+    ),
     action: () => exportRecords(filters),
   });
   return (
     <Page
       title="Audit log"
-      summary="Who changed what. Reads are not recorded."
+      summary={
+        <>
+          Who changed what. Reads are not recorded. Log streams are in the <a href="#/settings">settings</a>.
+        </>
+      }
       actions={
         <>
           {canUndo() && (
@@ -126,6 +149,16 @@ function Toolbar({ filters, actor }: { filters: Filters; actor: string }) {
       <Period filters={filters} />
       {choice('Action', 'action', AREAS)}
       {choice('Result', 'result', RESULTS)}
+      <label title="Successes of scheduled work, such as backups. A search always includes them.">
+        <input
+          type="checkbox"
+          checked={isSearch(filters) || !!filters.routine}
+          disabled={isSearch(filters)}
+          onChange={() => filterBy({ routine: filters.routine ? '' : 'true' })}
+        />{' '}
+        Show routine work
+      </label>
+      {filters.record && <Badge>Only record {filters.record}</Badge>}
       {Object.values(filters).some(Boolean) && (
         <a class="button" href="#/audit">
           <Icon of={X} />
@@ -201,7 +234,7 @@ async function exportRecords(filters: Filters) {
   const lines: string[] = [];
   for (let after: string | undefined = '0'; after !== undefined;) {
     const page: AuditPage = await call(
-      `GET /v1/audit?${new URLSearchParams({ ...filters, after, limit: EXPORT_PAGE_RECORDS })}`,
+      `GET /v1/audit?${queryOf(filters, { routine: 'true', after, limit: EXPORT_PAGE_RECORDS })}`,
     );
     lines.push(...page.records.map((record) => `${JSON.stringify(record)}\n`));
     after = page.next ?? undefined;

@@ -2,8 +2,9 @@
 
 import { Waypoints } from 'lucide-preact';
 import { useMemo } from 'preact/hooks';
+import { AccessOverTime } from '../access/history';
 import { openDialog } from '../form';
-import { read } from '../live';
+import { can, read } from '../live';
 import { type Cell, type Grid, arrange } from '../network/cells';
 import { Legend, List, Matrix } from '../network/matrix';
 import { CellRules } from '../network/rules';
@@ -45,6 +46,16 @@ export function Network() {
         <Filters isMatrix={isMatrix} fits={fits} />
         <Loaded from={access} show={show} />
       </div>
+      {/^tag:\S+$/.test(filters.of) ? (
+        <AccessOverTime
+          summary={`Who could reach ${filters.of}, on any port, at any time in a period.`}
+          query={{ destination: filters.of }}
+        />
+      ) : (
+        can('logs:configuration:read') && (
+          <p class="quiet">To see who could reach a tag in the past, filter by the tag.</p>
+        )
+      )}
     </Page>
   );
 }

@@ -8,6 +8,7 @@ import { change, read } from '../live';
 import { OwnGuides } from '../machines/add';
 import { Menu } from '../menu';
 import type { Destination, ListOwnNodesResponse, ListReachableResponse, OwnDeletedNode, OwnNode } from '../openapi';
+import { OwnReviews } from '../reviews/list';
 import { parameter, setParameters } from '../route';
 import { Table } from '../table';
 import { grouped, hasPassed } from '../text';
@@ -73,6 +74,7 @@ export function OwnNodes() {
   return (
     <Page title="My nodes" summary="The computers and phones where you are logged in." actions={add}>
       <Loaded from={own} show={show} />
+      <OwnReviews />
       {own.data?.deleted && <DeletedNodes nodes={own.data.deleted} />}
       <Reachable />
       {own.data && own.data.nodes.length > 0 && <OwnQuestion nodes={own.data.nodes} />}

@@ -4,6 +4,7 @@ import { can } from '../live';
 import { MachineSettings } from '../settings/machines';
 import { Reservations } from '../settings/reservations';
 import { SingleSignOn } from '../settings/sso';
+import { LogStreams } from '../settings/streams';
 import { Webhooks } from '../settings/webhooks';
 import { Page } from '../ui';
 
@@ -12,6 +13,7 @@ export const Settings = () => (
     {can('feature_settings:read') && <MachineSettings />}
     <SingleSignOn />
     {can('webhooks:read') && <Webhooks />}
+    {can('logs:configuration:read') && <LogStreams />}
     {can('policy_file:read') && <Reservations />}
   </Page>
 );

@@ -32,7 +32,7 @@ const EVENTS = {
   'users:read': 'userCreated userDeleted userSuspended userRestored userRoleUpdated',
   'services:read': `serviceCreated serviceUpdated serviceDeleted serviceHostAdvertised serviceHostApproved
     serviceHostRefused`,
-  'policy_file:read': 'policyUpdate accessRequested accessApproved accessDenied accessEnded',
+  'policy_file:read': 'policyUpdate accessRequested accessApproved accessDenied accessEnded accessReviewOverdue',
 };
 
 const eventName = (event: string) => titleOf(event.replace(/^category/, 'all'));

@@ -42,6 +42,15 @@ const SKIP: Field = {
   hint: 'Applies the rest. Otherwise nothing changes.',
 };
 
+/** Returns the contents of a dialog whose preview has failed. */
+export const refusal = (thrown: unknown) => ({
+  content: (
+    <Notice tone="bad">
+      <Message text={asError(thrown).message} />
+    </Notice>
+  ),
+});
+
 /** Opens a dialog that shows what a request would bring back, and sends it if the user agrees. */
 export function review({
   title,
@@ -69,15 +78,8 @@ export function review({
       },
     };
   }
-  const refuse = (thrown: unknown) => ({
-    content: (
-      <Notice tone="bad">
-        <Message text={asError(thrown).message} />
-      </Notice>
-    ),
-  });
   // Without skipping, a conflict would be an error instead of a part of the preview.
-  void openLater(title, dryRun<Plan>(request, { body: { ...body, skipConflicts: true } }).then(confirm, refuse));
+  void openLater(title, dryRun<Plan>(request, { body: { ...body, skipConflicts: true } }).then(confirm, refusal));
 }
 
 function describe({ response }: DryRun<Plan>) {

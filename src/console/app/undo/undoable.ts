@@ -11,12 +11,14 @@ const UNDOABLE_ACTIONS = [
   /^node\.(approve|delete|delete_posture|expire|move|prune|rename|undelete)$/,
   /^node\.set_(address|approval|attributes|posture|routes|tags)$/,
   /^user\.(create|delete|rename|set_role|undelete)$/,
-  /^audit\.undo$/,
+  /^(audit\.undo|review\.apply)$/,
 ];
 
-export const isUndoable = ({ action, actor, chain, result, time }: AuditRecord, now: number) =>
+export const isUndoable = ({ action, actor, chain, result, target, time }: AuditRecord, now: number) =>
   result === 'done' &&
   chain.startsWith('changes') &&
   !actor.startsWith('scim:') &&
+  // This is the target of a revocation of temporary access.
+  !(action === 'review.apply' && target.startsWith('user ')) &&
   now - Date.parse(time) < UNDO_PERIOD_MS &&
   UNDOABLE_ACTIONS.some((pattern) => pattern.test(action));

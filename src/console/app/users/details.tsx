@@ -1,5 +1,6 @@
 // Page of one user.
 
+import { AccessOverTime } from '../access/history';
 import { AccessReport } from '../access/report';
 import { History } from '../audit/history';
 import { ApiKeyTable, AuthKeyTable } from '../keys/tables';
@@ -41,6 +42,7 @@ export function UserPage({ user }: { user: Person }) {
       <ApiKeys user={user} />
       <Created user={user} />
       <AccessReport title="What this user can reach" query={{ user: `id:${user.id}` }} />
+      <AccessOverTime summary="What this user could reach at any time in a period." query={{ user: `id:${user.id}` }} />
       {can('logs:configuration:read') && <History target={`user ${user.id}`} />}
     </Page>
   );
