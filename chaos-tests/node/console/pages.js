@@ -41,7 +41,7 @@ const PAGES = {
   services: [/svc:shop .*1 of 1 host healthy .*Using Funnel/, /svc:shop 100\.64\.1\.47 tcp:80 /],
   'services/svc:shop': [
     /1 of 1 host healthy DNS name shop\.tail\.test .*tailscale serve --service=svc:shop/,
-    /Policy references line 50 .*web By the policy Healthy .*created the service svc:shop/,
+    /Policy references line 22, line 50 .*web By the policy Healthy .*created the service svc:shop/,
   ],
   routes: [
     /Waiting for approval .*10\.2\.0\.0\/16 .*Subnets .*Served, no standby .*No approved exit node/,
