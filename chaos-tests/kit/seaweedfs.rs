@@ -1,4 +1,4 @@
-//! SeaweedFS, as the S3-compatible storage for backups.
+//! SeaweedFS, as the S3-compatible storage for backups and log streams.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ const ENDPOINT: &str = "http://127.0.0.1:8333";
 const START_LIMIT: Duration = Duration::from_secs(120);
 
 /// Variables with which replicas and their commands reach the bucket.
-pub(crate) const VARIABLES: [(&str, &str); 3] = [
+pub const VARIABLES: [(&str, &str); 3] = [
     ("AWS_ENDPOINT_URL", ENDPOINT),
     ("AWS_ACCESS_KEY_ID", ACCESS_KEY),
     ("AWS_SECRET_ACCESS_KEY", SECRET_KEY),

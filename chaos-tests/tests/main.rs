@@ -32,6 +32,7 @@ mod rolling;
 mod rotation;
 mod security;
 mod sso;
+mod streams;
 mod tailnet;
 mod tailnets;
 mod tailscaled;
@@ -73,6 +74,7 @@ fn main() -> ExitCode {
         rotation::group(),
         security::group(),
         sso::group(),
+        streams::group(),
         tailnet::group(),
         tailnets::group(),
         tailscaled::group(),

@@ -107,16 +107,7 @@ async fn audit_under_kills(context: Context) -> Result<()> {
     };
     let mut cluster = Cluster::start_with(&context, 3, options).await?;
     let rest = Rest::new(&cluster).await?;
-    let is_done = Cell::new(false);
-    let killing = async {
-        let killed = kill_leaders(&mut cluster, kills).await;
-        is_done.set(true);
-        killed
-    };
-    let writers = join_all((0..WRITERS).map(|writer| create_users(&rest, writer, &is_done)));
-    let (killed, acknowledged) = tokio::join!(killing, writers);
-    killed?;
-    let acknowledged = acknowledged.concat();
+    let acknowledged = create_users_under_kills(&mut cluster, &rest, kills).await?;
     cluster.wait_equal(WAIT_LIMIT).await?;
 
     let records = all_records(&rest).await?;
@@ -143,6 +134,24 @@ async fn audit_under_kills(context: Context) -> Result<()> {
     Ok(())
 }
 
+/// Returns the names of the users whose creation was acknowledged.
+pub(crate) async fn create_users_under_kills(
+    cluster: &mut Cluster,
+    rest: &Rest,
+    kills: usize,
+) -> Result<Vec<String>> {
+    let is_done = Cell::new(false);
+    let killing = async {
+        let killed = kill_leaders(cluster, kills).await;
+        is_done.set(true);
+        killed
+    };
+    let writers = join_all((0..WRITERS).map(|writer| create_users(rest, writer, &is_done)));
+    let (killed, acknowledged) = tokio::join!(killing, writers);
+    killed?;
+    Ok(acknowledged.concat())
+}
+
 async fn kill_leaders(cluster: &mut Cluster, kills: usize) -> Result<()> {
     for _ in 0..kills {
         sleep(Duration::from_millis(rand::random_range(200..700))).await;
@@ -153,7 +162,6 @@ async fn kill_leaders(cluster: &mut Cluster, kills: usize) -> Result<()> {
     Ok(())
 }
 
-/// Returns the names of the users whose creation was acknowledged.
 async fn create_users(rest: &Rest, writer: usize, is_done: &Cell<bool>) -> Vec<String> {
     let mut acknowledged = Vec::new();
     for number in (0_u64..).take_while(|_| !is_done.get()) {
@@ -166,7 +174,7 @@ async fn create_users(rest: &Rest, writer: usize, is_done: &Cell<bool>) -> Vec<S
     acknowledged
 }
 
-async fn all_records(rest: &Rest) -> Result<Vec<Value>> {
+pub(crate) async fn all_records(rest: &Rest) -> Result<Vec<Value>> {
     let mut records = Vec::new();
     let mut next = json!("0");
     while let Some(after) = next.as_str() {

@@ -200,7 +200,7 @@ async fn routine_successes_can_be_left_out() {
 async fn the_local_socket_names_the_person_behind_sudo() {
     let tailnet = with_users(0).await;
     for (name, sudo_user, actor) in
-        [("a", "ann", "local socket, sudo by ann"), ("b", "x (bob)", "local socket")]
+        [("one", "ann", "local socket, sudo by ann"), ("two", "x (bob)", "local socket")]
     {
         let body = Some(json!({ "name": name }));
         tailnet

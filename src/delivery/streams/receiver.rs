@@ -65,7 +65,8 @@ impl Receiver {
         host: &str,
     ) -> Result<Self, InvalidField> {
         let unknown = "choose a format: json, splunk, elastic, datadog, syslog or s3";
-        let format = LogFormat::from_name(&destination.format).ok_or(invalid("format", unknown))?;
+        let format =
+            LogFormat::from_name(&destination.format).ok_or_else(|| invalid("format", unknown))?;
         check_fields(&destination, format)?;
         let text = if format == LogFormat::S3 {
             bucket::endpoint(&destination)?
@@ -267,8 +268,8 @@ fn syslog_url(text: &str) -> Result<String, InvalidField> {
     let url = Url::parse(text).ok().filter(|url| url.scheme() == "tls" && url.path().len() <= 1);
     let address =
         url.as_ref().and_then(|url| Some((url.host_str()?, url.port().unwrap_or(SYSLOG_PORT))));
-    let (host, port) =
-        address.ok_or(invalid("url", "the URL of a syslog server must be tls://HOST:PORT"))?;
+    let (host, port) = address
+        .ok_or_else(|| invalid("url", "the URL of a syslog server must be tls://HOST:PORT"))?;
     Ok(format!("https://{host}:{port}"))
 }
 

@@ -13,7 +13,7 @@ use hydrascale_proto::state::v1::{AuditEntry, RecordAudit};
 use hydrascale_proto::state::v1::{LogDestination, PutLogStream, TrimAudit};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
-use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+use tokio::sync::mpsc::{self, channel};
 
 use super::*;
 use crate::{Destinations, WebhookOptions};
@@ -187,14 +187,14 @@ struct Request {
 
 struct Server {
     url: String,
-    requests: UnboundedReceiver<Request>,
+    requests: mpsc::Receiver<Request>,
 }
 
 impl Server {
     async fn start(answer: impl Fn(&str) -> (u16, String) + Send + Sync + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
-        let (sender, requests) = unbounded_channel();
+        let (sender, requests) = channel(256);
         let answer = Arc::new(answer);
         let handle = move |uri: Uri, headers: HeaderMap, body: Bytes| {
             let header = |name| headers.get(name).map(|value| value.to_str().unwrap().to_owned());
@@ -205,7 +205,7 @@ impl Server {
             };
             let text = std::io::read_to_string(&mut reader).unwrap();
             let (status, response) = answer(&text);
-            let _ = sender.send(Request {
+            let _ = sender.try_send(Request {
                 path: uri.path().to_owned(),
                 credentials: header("authorization").or_else(|| header("dd-api-key")).unwrap(),
                 lines: text.lines().map(|line| line.parse().unwrap()).collect(),
@@ -229,7 +229,7 @@ impl Server {
             let request = self.requests.recv().await.unwrap();
             let lines = request.lines.iter().filter(|_| request.is_accepted);
             names.extend(lines.map(|line| {
-                line["target"].as_str().or(line["notice"].as_str()).unwrap().to_owned()
+                line["target"].as_str().or_else(|| line["notice"].as_str()).unwrap().to_owned()
             }));
         }
         names

@@ -41,6 +41,7 @@ func main() {
 	keys(client)
 	federation(client)
 	webhooks(client.Webhooks())
+	logging(client.Logging())
 	devices(client.Devices())
 	services(client.Services())
 	tailnets(client, func(*tailscale.Client) {})

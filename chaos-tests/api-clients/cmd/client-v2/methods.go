@@ -15,7 +15,7 @@ import (
 
 var (
 	// unsupported matches the methods that the server refuses.
-	unsupported = regexp.MustCompile(`^(Contacts|DevicePosture|Logging)\.`)
+	unsupported = regexp.MustCompile(`^(Contacts|DevicePosture)\.|^Logging\..*(AWS|Aws|NetworkFlow)`)
 	stackFrame  = regexp.MustCompile(`tailscale/v2\.\(\*(\w+)Resource\)\.(\w+)`)
 	network     = &http.Transport{DisableKeepAlives: true}
 )

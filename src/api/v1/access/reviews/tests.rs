@@ -90,7 +90,8 @@ async fn removals_are_applied_show_in_the_history_and_can_be_undone() {
         (&json!(since), &json!("local socket")),
         "{history}"
     );
-    assert_eq!(row["ended"]["reason"], "Access review 1 (group:ops, role:admin)");
+    let comment = tailnet.cluster.state().policy().unwrap().comment.clone();
+    assert_eq!(comment, "Access review 1 (group:ops, role:admin)");
 
     let records = tailnet.ok("GET", "/audit?action=review.apply", json!({})).await;
     for record in records["records"].as_array().unwrap() {
