@@ -79,8 +79,7 @@ impl Engine {
 
     /// Like [`Self::of`], but only resolves the terms, which is all that a brief access report reads.
     /// Update it with `follow_rules`.
-    pub(crate) fn for_reports(state: &State) -> Self {
-        let (document, parse_errors) = in_force(state);
+    pub(crate) fn for_reports(state: &State, (document, parse_errors): InForce) -> Self {
         let table = NodeTable::of(state, &document);
         let services = HostedService::all(&document, state);
         Self { parse_errors, ..Self::resolve(document, table, services) }
@@ -450,10 +449,13 @@ impl Engine {
 
 /// Returns the policy in force; if this version cannot parse it, a document that allows nothing,
 /// and the errors.
-pub(super) fn in_force(state: &State) -> (Arc<Document>, Option<Arc<PolicyErrors>>) {
+pub(super) fn in_force(state: &State) -> InForce {
     let text = state.policy().map_or("", |policy| policy.text.as_str());
     match Document::parse(text, &PolicyUsers::default()) {
         Ok(document) => (Arc::new(document), None),
         Err(errors) => (Arc::new(Document::closed()), Some(Arc::new(errors))),
     }
 }
+
+/// Document that applies, and the errors of the text if that is not its document.
+pub(super) type InForce = (Arc<Document>, Option<Arc<PolicyErrors>>);

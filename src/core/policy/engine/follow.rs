@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use hydrascale_state::{Change, State};
 
-use super::{Engine, in_force};
+use super::{Engine, InForce, in_force};
 use crate::document::Document;
 use crate::funnel::{Funnel, IngressTags};
 use crate::node_table::NodeTable;
@@ -24,7 +24,7 @@ impl Engine {
     /// Returns the engine for a later state; the same `Arc` if the change does not affect its
     /// results.
     pub fn follow(self: &Arc<Self>, state: &State, change: &Change) -> Arc<Self> {
-        let next = self.follow_rules(state, change);
+        let next = self.follow_rules(state, change, &|| in_force(state));
         if Arc::ptr_eq(self, &next) && !self.funnel.is_concerned(state, change, self) {
             return next;
         }
@@ -36,17 +36,22 @@ impl Engine {
         Arc::new(next)
     }
 
-    /// Updates everything except Funnel: first the nodes and users, then the rules.
-    pub(crate) fn follow_rules(self: &Arc<Self>, state: &State, change: &Change) -> Arc<Self> {
+    /// Updates everything except Funnel: first the nodes and users, then the rules of `policy`.
+    pub(crate) fn follow_rules(
+        self: &Arc<Self>,
+        state: &State,
+        change: &Change,
+        policy: &dyn Fn() -> InForce,
+    ) -> Arc<Self> {
         let Some((table, changed_nodes)) = self.table.follow(state, change) else {
             return Arc::new(if self.serves_netmaps {
                 Self::of(state)
             } else {
-                Self::for_reports(state)
+                Self::for_reports(state, policy())
             });
         };
         let (document, parse_errors) = match change.policy {
-            true => in_force(state),
+            true => policy(),
             false => (Arc::clone(&self.document), self.parse_errors.clone()),
         };
         let has_same_matching = self.table.users.exact_emails != state.ignores_email_case();

@@ -259,6 +259,11 @@ impl ResolvedTerms {
         }
     }
 
+    /// Returns true if the names in the terms of one plan mean the same in both.
+    pub(crate) fn has_definitions_of(&self, other: &Self) -> bool {
+        self.definitions == other.definitions
+    }
+
     /// Returns the result for a term.
     pub(crate) fn resolved(&self, term: TermNo) -> Option<&Arc<ResolvedTerm>> {
         self.resolved_terms.get(term)

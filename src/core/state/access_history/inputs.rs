@@ -114,12 +114,18 @@ pub(super) fn user(id: UserId, inputs: &UserInputs, at: Timestamp, is_closed: bo
     }
 }
 
+pub(super) fn addresses(node: &NodeInputs) -> (Option<Ipv4Addr>, Option<Ipv6Addr>) {
+    let ipv6 = <[u8; 16]>::try_from(&node.ipv6[..]).ok();
+    (node.ipv4.map(Ipv4Addr::from_bits), ipv6.map(Ipv6Addr::from))
+}
+
 /// Returns a node with invented keys. One that Tailnet Lock has locked out counts as expired, which
 /// has the same effect on a report.
 pub(super) fn node(id: NodeId, inputs: &NodeInputs, owner_suspended: bool) -> Node {
     let mut key = [0; 32];
     key[..8].copy_from_slice(&id.0.to_be_bytes());
     let routes: Vec<IpNet> = inputs.routes.iter().filter_map(|route| route.parse().ok()).collect();
+    let (ipv4, ipv6) = addresses(inputs);
     let posture = inputs.posture.clone().unwrap_or_default();
     let attribute = |PostureValue { name, json }| Attribute {
         kind: AttributeKind::Reported.into(),
@@ -133,8 +139,8 @@ pub(super) fn node(id: NodeId, inputs: &NodeInputs, owner_suspended: bool) -> No
         node_key: NodeKey::from_bytes(key),
         user_id: inputs.user_id.map(UserId),
         given_name: inputs.name.clone(),
-        ipv4: inputs.ipv4.map(Ipv4Addr::from_bits),
-        ipv6: <[u8; 16]>::try_from(&inputs.ipv6[..]).ok().map(Ipv6Addr::from),
+        ipv4,
+        ipv6,
         hostinfo: Arc::new(HostinfoSummary {
             os: posture.os,
             os_version: posture.os_version,

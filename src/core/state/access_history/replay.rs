@@ -4,6 +4,7 @@ mod causes;
 mod rewind;
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{AccessChange, OverridesRow};
@@ -132,7 +133,8 @@ impl Replay {
 
     /// Writes the inputs that `change` names to the state, and adds their consequences to it.
     fn write(&mut self, change: &mut Change) {
-        let before = self.state.clone();
+        // While a copy exists, each write copies a path in every index.
+        let before = self.can_resplit_routes(change).then(|| self.state.clone());
         if change.settings {
             self.write_tailnet();
             change.users.extend(self.inputs.users.keys());
@@ -145,9 +147,10 @@ impl Replay {
             self.write_services();
         }
         for id in &change.users {
+            let was_suspended = self.state.is_suspended(Some(*id));
             self.write_user(*id);
-            if self.state.is_suspended(Some(*id)) != before.is_suspended(Some(*id)) {
-                change.nodes.extend(before.nodes_by_user(*id).map(|node| (node.id, CHANGED)));
+            if self.state.is_suspended(Some(*id)) != was_suspended {
+                change.nodes.extend(self.state.nodes_by_user(*id).map(|node| (node.id, CHANGED)));
             }
         }
         // One node can take the name or the address of another.
@@ -155,8 +158,21 @@ impl Replay {
             change.nodes.keys().for_each(|id| Node::store(&mut self.state, *id, None));
         }
         change.nodes.keys().for_each(|id| self.write_node(*id));
-        let resplit = self.state.resplit_routers(&before, change);
-        change.nodes.extend(resplit.into_iter().map(|id| (id, CHANGED)));
+        let resplit = before.map(|before| self.state.resplit_routers(&before, change));
+        change.nodes.extend(resplit.into_iter().flatten().map(|id| (id, CHANGED)));
+    }
+
+    /// Returns false if no address that a change moves is within a subnet route.
+    fn can_resplit_routes(&self, change: &Change) -> bool {
+        let is_routed = |id: &NodeId| {
+            let old = self.state.node(*id).map(|node| (node.ipv4, node.ipv6));
+            let new = self.inputs.nodes.get(id).map(inputs::addresses);
+            let moved = old.into_iter().chain(new).filter(|_| old != new);
+            let both = moved.flat_map(|(v4, v6)| [v4.map(IpAddr::from), v6.map(IpAddr::from)]);
+            both.flatten()
+                .any(|ip| self.state.subnet_routers().any(|(route, _)| route.contains(&ip)))
+        };
+        change.settings || change.services || change.nodes.keys().any(is_routed)
     }
 
     fn write_tailnet(&mut self) {

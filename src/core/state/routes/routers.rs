@@ -196,7 +196,7 @@ impl State {
             .filter(|id| !self.index.pending.contains(id))
     }
 
-    fn subnet_routers(&self) -> impl Iterator<Item = &(IpNet, NodeId)> {
+    pub(crate) fn subnet_routers(&self) -> impl Iterator<Item = &(IpNet, NodeId)> {
         self.index.routers_by_subnet.iter().filter(|(_, id)| !self.index.pending.contains(id))
     }
 

@@ -185,6 +185,7 @@ pub(super) fn named_term(engine: &Engine, term: TermNo) -> Option<(&Selector, &[
 }
 
 /// The selectors of a policy as its file writes them.
+#[derive(PartialEq, Eq)]
 pub(super) struct Spellings<'a>(BTreeMap<&'a Selector, &'a str>);
 
 impl<'a> Spellings<'a> {

@@ -40,6 +40,13 @@ impl Set for Hosts {
             addresses: self.addresses.minus(&other.addresses),
         }
     }
+
+    fn intersection(&self, other: &Self) -> Self {
+        Self {
+            nodes: self.nodes.intersection(&other.nodes),
+            addresses: self.addresses.intersection(&other.addresses),
+        }
+    }
 }
 
 impl Hosts {

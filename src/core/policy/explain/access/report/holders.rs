@@ -72,7 +72,7 @@ impl<'a> Holders<'a> {
         let nodes = if selection.ignores_devices { NodeSet::default() } else { nodes };
         users.retain(|user| match selection.ignores_devices {
             true => !state.has_left(*user),
-            false => !state.is_suspended(Some(*user)),
+            false => state.user(*user).is_some() && !state.is_suspended(Some(*user)),
         });
         Self { engine, state, selection, steps, nodes, users, granted: engine.table.clone() }
     }

@@ -4,6 +4,7 @@
 //! whose rows can differ, so that most instants cost no evaluation, and few a complete one.
 
 mod ledger;
+mod narrow;
 #[cfg(test)]
 mod tests;
 mod watch;

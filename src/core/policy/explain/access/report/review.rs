@@ -15,7 +15,7 @@ use hydrascale_types::{Timestamp, UserId};
 use super::selection::Selection;
 use super::{HolderKind, ReportError, ReportQuery, ReportRow, report};
 use crate::document::Text;
-use crate::engine::Engine;
+use crate::engine::{Engine, in_force};
 use crate::explain::groups::{Group, MemberSource, groups};
 use crate::selector::{Autogroup, LocatedSelector, Selector};
 
@@ -68,7 +68,7 @@ struct Source {
 impl<'a> Reviewed<'a> {
     /// Compiles the policy of a state.
     pub fn of(state: &'a State, now: Timestamp) -> Self {
-        let engine = Engine::for_reports(state);
+        let engine = Engine::for_reports(state, in_force(state));
         Self { groups: groups(&engine, state), engine, state, now }
     }
 

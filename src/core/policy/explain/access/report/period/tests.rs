@@ -96,6 +96,16 @@ fn a_suspension_and_a_tag_have_their_authors() {
 }
 
 #[test]
+fn the_access_of_a_deleted_user_ends() {
+    let mut net = start();
+    net.set_policy(r#"{"grants": [{"src": ["autogroup:member"], "dst": ["*"], "ip": ["80"]}]}"#);
+    net.pass(MINUTE_MS);
+    net.ok(v1::DestroyUser { user_id: 2 });
+    let ends = so_far(&net, &to("tag:db")).rows.into_iter().map(|row| Some(row.end?.1.text));
+    assert_eq!(Vec::from_iter(ends), [None, Some("user deleted".to_owned()), None]);
+}
+
+#[test]
 fn the_present_name_of_a_user_finds_their_access_under_an_earlier_name() {
     let mut net = start();
     net.ok(policy(&["bob@"], ""));

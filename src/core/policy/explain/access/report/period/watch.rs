@@ -12,6 +12,7 @@ use super::super::holders::{Holder, includes_everyone};
 use super::super::selection::Selection;
 use super::super::{REPORT, ReportError, ReportQuery, ReportRow, evaluate};
 use super::ledger::Ledger;
+use super::narrow::{has_same_rules, policy_for};
 use crate::engine::Engine;
 use crate::node_table::policy_node::PolicyNode;
 use crate::plan::term::TermNo;
@@ -38,6 +39,8 @@ pub(super) struct Watch<'a> {
     pub(super) query: ReportQuery,
     steps: &'a Meter,
     view: View,
+    /// Tags that the destination has had so far. The engine lacks the rules for all others.
+    tags: BTreeSet<String>,
     /// Sources of the rules that open a part of the destination.
     sources: Vec<TermNo>,
     /// Destinations of all rules.
@@ -47,6 +50,12 @@ pub(super) struct Watch<'a> {
 }
 
 impl View {
+    fn compile(replay: &Replay, query: &ReportQuery, tags: &BTreeSet<String>) -> Self {
+        let engine = Engine::for_reports(replay.state(), policy_for(replay.state(), tags));
+        let active = active_nodes(&engine, replay.state(), replay.at());
+        Self::new(Arc::new(engine), active, replay, query)
+    }
+
     fn new(engine: Arc<Engine>, active: NodeSet, replay: &Replay, query: &ReportQuery) -> Self {
         let selection = Selection::of(&engine, replay.state(), query);
         let wanted = match selection.as_ref().map(|selection| &selection.destination) {
@@ -77,10 +86,17 @@ impl View {
 
 impl<'a> Watch<'a> {
     pub(super) fn new(replay: &Replay, query: ReportQuery, steps: &'a Meter) -> Self {
-        let engine = Arc::new(Engine::for_reports(replay.state()));
-        let active = active_nodes(&engine, replay.state(), replay.at());
-        let view = View::new(engine, active, replay, &query);
-        Self { query, steps, view, sources: Vec::new(), targets: BTreeSet::new(), was_valid: false }
+        let tags = BTreeSet::new();
+        let view = View::compile(replay, &query, &tags);
+        Self {
+            query,
+            steps,
+            view,
+            tags,
+            sources: Vec::new(),
+            targets: BTreeSet::new(),
+            was_valid: false,
+        }
     }
 
     pub(super) fn uses_postures(&self) -> bool {
@@ -98,6 +114,9 @@ impl<'a> Watch<'a> {
         replay: &Replay,
         holders: Option<&BTreeSet<Holder>>,
     ) -> Result<Vec<ReportRow>, ReportError> {
+        if holders.is_none() {
+            self.add_tags(replay);
+        }
         let View { engine, active, selection, .. } = &mut self.view;
         self.steps.charge(EVALUATION_STEPS * engine.plan.terms.len(), REPORT)?;
         let Ok(selection) = selection else {
@@ -115,6 +134,19 @@ impl<'a> Watch<'a> {
         Ok(found.rows)
     }
 
+    /// Compiles the rules for the new tags of the destination's nodes, and of services.
+    fn add_tags(&mut self, replay: &Replay) {
+        let table = &self.view.engine.table;
+        let of_nodes = table.nodes_at(&self.view.wanted).flat_map(|node| &node.tags);
+        let of_services = replay.state().services().iter().flat_map(|service| &service.tags);
+        let known = self.tags.len();
+        self.tags.extend(of_nodes.chain(of_services).cloned());
+        if self.tags.len() > known {
+            self.steps.add(COMPILE_STEPS * table.size() + self.view.engine.document().text_bytes);
+            self.view = View::compile(replay, &self.query, &self.tags);
+        }
+    }
+
     /// Moves to the instant of `replay`, and returns the holders to evaluate again; `None` for all.
     pub(super) fn follow(
         &mut self,
@@ -123,12 +155,14 @@ impl<'a> Watch<'a> {
         ledger: &Ledger,
     ) -> Result<Option<BTreeSet<Holder>>, ReportError> {
         let state = replay.state();
-        let engine = self.view.engine.follow_rules(state, change);
+        let engine =
+            self.view.engine.follow_rules(state, change, &|| policy_for(state, &self.tags));
         let [before, after] = [&self.view.engine.table, &engine.table];
         let policy_bytes = if change.policy { engine.document().text_bytes } else { 0 };
-        self.steps.charge(FOLLOW_STEPS * engine.plan.terms.len() + 2 * policy_bytes, REPORT)?;
+        self.steps.charge(FOLLOW_STEPS * engine.plan.terms.len() + policy_bytes, REPORT)?;
         let has_same_indexes = after.ids().starts_with(before.ids());
-        let changes_rules = change.policy || change.services || change.settings;
+        let edits_rules = change.policy && !has_same_rules(&self.view.engine, &engine);
+        let changes_rules = edits_rules || change.services || change.settings;
         let mut touched = NodeSet::default();
         let mut active = self.view.active.clone();
         if has_same_indexes && after.ingress_tags == before.ingress_tags {
@@ -151,8 +185,7 @@ impl<'a> Watch<'a> {
         }
         let table = &self.view.engine.table;
         users.iter().flat_map(|user| table.owned(*user)).for_each(|index| touched.insert(*index));
-        touched.add(&old.wanted.without(&self.view.wanted));
-        touched.add(&self.view.wanted.without(&old.wanted));
+        touched.add_difference(&old.wanted, &self.view.wanted);
         if self.changes_destinations(&old, &touched) {
             return Ok(None);
         }
@@ -184,7 +217,12 @@ impl<'a> Watch<'a> {
             opened.as_ref().unwrap_or(&new.wanted).len() <= touched.len() + 1
         };
         let mut terms = self.targets.iter().copied().map(Some).chain([None]);
+        let has_new_tag = |index: usize| {
+            let mut tags = new.engine.table.node(index).into_iter().flat_map(|node| &node.tags);
+            new.wanted.contains(index) && tags.any(|tag| !self.tags.contains(tag))
+        };
         versions.flatten().any(serves_others)
+            || touched.iter().any(has_new_tag)
             || (touched.intersects(&old.wanted) || touched.intersects(&new.wanted))
                 && terms.any(|term| {
                     touched.iter().any(|index| old.opens(term, index) != new.opens(term, index))

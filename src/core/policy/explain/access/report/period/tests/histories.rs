@@ -15,13 +15,13 @@ use crate::explain::{HolderKind, Tenure};
 const TICK_MS: i64 = 20_000;
 const NAMES: [&str; 4] = ["ann", "bob", "cy", "dan"];
 const TAGS: [&str; 3] = ["tag:db", "tag:web", "tag:ci"];
-const ROUTES: [&str; 4] = ["10.1.0.0/16", "10.1.2.0/24", "0.0.0.0/0", "::/0"];
+const ROUTES: [&str; 5] = ["100.64.0.8/29", "10.1.0.0/16", "10.1.2.0/24", "0.0.0.0/0", "::/0"];
 /// Number of kinds of commands.
 const KINDS: u8 = 26;
 /// Selectors that both ends of a grant accept.
 const ENDS: &str = "* ann@ bob@ eve@example.com group:dev group:prod group:ops@idp tag:db tag:db \
     tag:web tag:ci autogroup:member autogroup:admin autogroup:tagged files server 100.64.0.0/29 \
-    10.1.0.0/16";
+    10.1.0.0/16 100.64.0.8/30";
 const DESTINATIONS: &str = "* tag:db tag:db:22 tag:web host1 id:3 ann@ group:dev autogroup:member \
     files 10.0.0.0/8 100.64.0.0/29 internet svc:web";
 /// Notes that depend on the devices, and that the rows of a period lack.
@@ -82,7 +82,7 @@ impl World {
     }
 
     fn set_policy(&self) -> Op {
-        let [[dev, prod, server, _], rules @ ..] = self.policy;
+        let [[dev, prod, server, acl], rules @ ..] = self.policy;
         let members = |die| subset(&["ann@", "bob@", "cy@", "dan@", "eve@example.com"], die);
         let (logins, grants) = rules.split_at(1);
         let text = json!({
@@ -90,6 +90,11 @@ impl World {
             "hosts": {"files": "10.1.2.3", "server": format!("100.64.0.{}", server % 8)},
             "postures": {"posture:linux": ["node:os == 'linux'"], "posture:ok": ["custom:ok == true"]},
             "tagOwners": {"tag:db": [], "tag:web": [], "tag:ci": []},
+            "acls": [{
+                "action": "accept",
+                "src": [word(ENDS, acl)],
+                "dst": [format!("{}:80", pick(&TAGS, acl >> 4))],
+            }],
             "grants": Vec::from_iter(grants.iter().copied().map(grant)),
             "ssh": Vec::from_iter(logins.iter().copied().map(login)),
         })
@@ -195,6 +200,7 @@ fn grant([src, dst, ports, extra]: Dice) -> Value {
             rule["dst"] = json!(["autogroup:self"]);
         }
         5 | 6 => rule["src"] = json!([word(ENDS, src), "group:prod"]),
+        7 => rule["app"] = json!({"tailscale.com/cap/drive": [{"shares": ["*"]}]}),
         _ => {}
     }
     rule
