@@ -85,7 +85,7 @@ pub const JOBS: &[Job] = &[
         ..Job::new("trim_history", Duration::from_mins(10), retention::trim_history)
     },
     Job {
-        trigger: Some(|change| change.policy),
+        trigger: Some(access::depends_on),
         covers_idle: true,
         blocks: true,
         ..Job::new("observe_reviews", Duration::from_mins(1), reviews::observe)

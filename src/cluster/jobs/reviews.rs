@@ -3,7 +3,7 @@
 use hydrascale_policy::explain::{ReportError, Reviewed};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{Caller, ReviewRow, StartReview};
-use hydrascale_state::{REVIEW_INTERVAL, awaits_removal};
+use hydrascale_state::{REVIEW_INTERVAL, is_followed};
 use hydrascale_types::Timestamp;
 
 use super::JobInput;
@@ -13,7 +13,8 @@ use crate::AuditEvent;
 pub(super) fn observe(input: &JobInput<'_>) -> Vec<Op> {
     let reviews = input.state.reviews();
     let is_watched = |review: &&ReviewRow| {
-        review.finished_at_ms.is_none() || reviews.items(review.id).any(awaits_removal)
+        review.finished_at_ms.is_none()
+            || reviews.items(review.id).any(|item| is_followed(review, item, input.now))
     };
     let unannounced = Vec::from_iter(
         reviews.overdue(input.now).filter(|row| !row.is_announced_overdue).map(|row| row.id),
@@ -38,10 +39,10 @@ pub(super) fn repeat(input: &JobInput<'_>) -> Vec<Op> {
     };
     let successors = state.reviews().iter().filter(is_due).filter_map(|previous| {
         let reviewed = Reviewed::of(state, now);
-        let exists = |subject: &String| {
-            !matches!(reviewed.plan(std::slice::from_ref(subject)), Err(ReportError::Query(_)))
+        let exists = |subject: &&String| {
+            !matches!(reviewed.plan(std::slice::from_ref(*subject)), Err(ReportError::Query(_)))
         };
-        let subjects = Vec::from_iter(previous.subjects.iter().cloned().filter(exists));
+        let subjects = Vec::from_iter(previous.subjects.iter().filter(exists).cloned());
         let (grants, items) = reviewed.plan(&subjects).ok().filter(|_| !subjects.is_empty())?;
         let op = StartReview {
             name: previous.name.clone(),

@@ -268,3 +268,32 @@ fn access_does_not_survive_when_its_user_may_no_longer_request_it() {
     assert_eq!(Vec::from_iter(groups), [0, 1, 1]);
     assert_eq!(net.state.access_request(1).unwrap().1.ended_by, "policy");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_late_review_is_reported_and_the_next_one_starts_after_a_quarter() {
+    let (cluster, control) = Tailnet::builder().start().await;
+    let ann = cluster.ok(op::create_user("ann")).await.id;
+    cluster.ok(op::set_role(ann, pb::UserRole::Admin)).await;
+    let review = pb::StartReview {
+        subjects: vec!["group:gone".to_owned(), "role:admin".to_owned()],
+        reviewer_ids: vec![ann],
+        duration_ms: 1000,
+        repeats: true,
+        ..Default::default()
+    };
+    cluster.ok(review).await;
+    start(&cluster, "").await;
+    control.advance(91 * DAY);
+    cluster.ok(op::create_user("bob")).await;
+    sleep(11 * MINUTE).await;
+    let state = cluster.state();
+    let reviews = state.reviews().iter();
+    let seen = reviews.map(|row| (row.is_announced_overdue, row.repeats, row.subjects.len()));
+    assert_eq!(Vec::from_iter(seen), [(true, false, 2), (false, true, 1)]);
+    assert_eq!(state.reviews().items(2).count(), 1);
+    let warnings = crate::review_warnings(&state, cluster.now());
+    assert_eq!(
+        Vec::from_iter(warnings.iter().map(|one| one.code.name())),
+        ["access_review_overdue"]
+    );
+}

@@ -98,7 +98,8 @@ pub use self::reason::{AUTH_KEY_STOPPED, DEVICE_STOLEN, TAILNET_CLOSED, USER_SUS
 pub use self::restore::undelete::{InvalidUndelete, Undelete};
 pub use self::restore::{RestorePlan, RestoreReport, is_restore_too_large};
 pub use self::reviews::{
-    REVIEW_INTERVAL, REVIEW_ITEMS_MAX, Reviews, awaits_decision, awaits_removal, is_reviewer,
+    REVIEW_INTERVAL, REVIEW_ITEMS_MAX, Reviews, awaits_decision, awaits_removal, is_followed,
+    is_reviewer,
 };
 pub use self::rights::authority::{Authority, is_owner_scope};
 pub use self::routes::learned::{LEARNED_DOMAINS_MAX, LearnedRoutes};

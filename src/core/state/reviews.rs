@@ -12,8 +12,8 @@ use hydrascale_types::{Timestamp, UserId};
 use imbl::OrdMap;
 
 pub use self::apply::REVIEW_ITEMS_MAX;
-use crate::State;
 use crate::tables::load_error::RowError;
+use crate::{State, UNDO_RETENTION};
 
 /// Time from the start of a repeating review to the start of the next.
 pub const REVIEW_INTERVAL: Duration = Duration::from_hours(91 * 24);
@@ -60,6 +60,14 @@ impl Reviews {
 /// Returns true if a reviewer has decided to remove access that still exists.
 pub fn awaits_removal(item: &ReviewItemRow) -> bool {
     item.decision() == ReviewDecision::Remove && item.gone_at_ms.is_none()
+}
+
+/// Returns true if an item still follows whether its access exists. In a finished review, only a
+/// removal does, until it can no longer be undone.
+pub fn is_followed(review: &ReviewRow, item: &ReviewItemRow, now: Timestamp) -> bool {
+    let is_recent = |at_ms| now.saturating_since(Timestamp::from_unix_ms(at_ms)) <= UNDO_RETENTION;
+    review.finished_at_ms.is_none()
+        || item.decision() == ReviewDecision::Remove && item.gone_at_ms.is_none_or(is_recent)
 }
 
 /// Returns true if an item keeps its review from being finished.

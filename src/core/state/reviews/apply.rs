@@ -10,7 +10,7 @@ use hydrascale_proto::state::v1::{
 use hydrascale_types::UserId;
 use prost::Message;
 
-use super::{REVIEW_INTERVAL, awaits_decision, is_reviewer};
+use super::{REVIEW_INTERVAL, awaits_decision, is_followed, is_reviewer};
 use crate::apply::result::{OpResult, done, forbidden, invalid, refuse};
 use crate::apply::txn::Txn;
 use crate::rights::{Area, Rights};
@@ -176,8 +176,7 @@ impl Txn<'_> {
         let gone = op.gone.iter().map(|number| (*number, true));
         for (number, is_gone) in gone.chain(op.returned.iter().map(|number| (*number, false))) {
             let item = self.review_item(op.id, number)?;
-            let is_final = review.finished_at_ms.is_some() && !super::awaits_removal(&item);
-            if !is_final && is_gone != item.gone_at_ms.is_some() {
+            if is_followed(&review, &item, self.now()) && is_gone != item.gone_at_ms.is_some() {
                 self.put(ReviewItemRow { gone_at_ms: is_gone.then_some(now_ms), ..item });
             }
         }

@@ -136,6 +136,10 @@ fn a_finished_review_changes_only_when_a_removal_is_done() {
     }
     net.ok(observe(&[1, 2, 3], &[]));
     net.ok(observe(&[], &[3]));
+    assert!(net.state.reviews.items(1).any(awaits_removal), "an undo reopens the removal");
+    net.ok(observe(&[3], &[]));
+    net.pass(8 * 24 * 3_600_000);
+    net.ok(observe(&[], &[3]));
     let gone = net.state.reviews.items(1).map(|item| item.gone_at_ms.is_some());
     assert_eq!(Vec::from_iter(gone), [false, false, true]);
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hydrascale_proto::state::v1::{
     ObserveReview, ReviewBasis, ReviewDecision, ReviewGrant, ReviewItem, ReviewItemRow, ReviewRow,
 };
-use hydrascale_state::{State, User, UserRole, awaits_removal};
+use hydrascale_state::{State, User, UserRole, awaits_removal, is_followed};
 use hydrascale_syntax::Position;
 use hydrascale_types::{Timestamp, UserId};
 
@@ -136,7 +136,7 @@ impl<'a> Reviewed<'a> {
         let found = self.sources_of(review);
         let mut observed = ObserveReview { id: review.id, ..ObserveReview::default() };
         let items = self.state.reviews().items(review.id);
-        for row in items.filter(|row| review.finished_at_ms.is_none() || awaits_removal(row)) {
+        for row in items.filter(|row| is_followed(review, row, self.now)) {
             let Some((grant, user)) = grant_of(review, row) else { continue };
             let Some(sources) = found.get(grant.subject.as_str()) else { continue };
             let has_access =
