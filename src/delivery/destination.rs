@@ -34,7 +34,10 @@ pub enum DestinationError {
     #[error("must be an https:// or http:// URL of at most {URL_BYTES_MAX} bytes")]
     Malformed,
     /// The host has no allowed address.
-    #[error("a private address or plain HTTP needs an entry in webhooks.allowed_networks")]
+    #[error(
+        "a private address or plain HTTP needs an entry in webhooks.allowed_networks, which applies \
+         only to the first tailnet"
+    )]
     NotAllowed,
 }
 

@@ -100,3 +100,9 @@ pub(super) fn read(state: &State, position: u64, start_id: u64, count_max: usize
     };
     all.take(count_max).take_while(fits).collect()
 }
+
+/// Returns the last records up to `position`, the newest first.
+pub(super) fn before(state: &State, position: u64, count_max: usize) -> Vec<Message> {
+    let rows = state.audit_log().before(position.saturating_add(1)).take(count_max);
+    rows.map(|row| Message::of_record(row.id, AuditRecord::new(row))).collect()
+}

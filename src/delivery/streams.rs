@@ -24,6 +24,9 @@ use super::message::{self, Message};
 const BATCH_MAX: usize = 1000;
 /// Interval at which a moving cursor is stored. A new leader repeats the records since then.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(2);
+/// Number of earlier records that are sent again to find out whether a receiver refuses all records.
+/// After this many rejections in a row, a stream stalls.
+const WITNESSES_MAX: usize = 3;
 
 pub(super) struct StreamFeed<'a> {
     delivery: &'a Delivery,
@@ -133,13 +136,26 @@ impl Feed for StreamFeed<'_> {
         if !(*is_refused && sent.as_ref().is_err_and(Failure::is_about_content)) {
             return sent;
         }
-        // A receiver that refuses everything for a while must not cost a record. So it has to take
-        // the notice, and then to refuse the record once more.
-        receiver.send(&Vec::from_iter(messages.iter().map(Message::rejected)), now).await?;
-        receiver.send(messages, now).await.or_else(|failure| {
-            tracing::warn!(stream = self.name, error = %failure, "receiver rejected a record");
-            failure.is_about_content().then_some(()).ok_or(failure)
-        })
+        // The record is at fault only if the receiver takes another one, and then still refuses it.
+        let mut witnesses =
+            message::before(&self.delivery.cluster.state(), self.position, WITNESSES_MAX);
+        if witnesses.is_empty() {
+            witnesses.push(Message::test(now));
+        }
+        for witness in witnesses {
+            if receiver.send(&[witness], now).await.is_ok() {
+                return match receiver.send(messages, now).await {
+                    Err(failure) if failure.is_about_content() => {
+                        tracing::warn!(stream = self.name, error = %failure, "receiver rejected a record");
+                        receiver
+                            .send(&Vec::from_iter(messages.iter().map(Message::rejected)), now)
+                            .await
+                    }
+                    result => result,
+                };
+            }
+        }
+        sent
     }
 
     async fn advance(&mut self, Records { messages, .. }: Records) {

@@ -8,7 +8,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use http_body_util::Full;
 use hydrascale_api_types::log_streams::LogFormat;
-use hydrascale_net::http_client;
+use hydrascale_net::http_client::{self, ConnectError};
 use hydrascale_proto::state::v1::LogDestination;
 use hydrascale_types::Timestamp;
 use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE};
@@ -20,7 +20,7 @@ use super::{bucket, formats};
 use crate::destination::Destinations;
 use crate::feed::{Failure, in_time};
 use crate::message::Message;
-use crate::transport::Http;
+use crate::transport::{Http, TransportError};
 
 /// Default port of syslog over TLS (RFC 5425).
 const SYSLOG_PORT: u16 = 6514;
@@ -116,7 +116,15 @@ impl Receiver {
     /// # Errors
     /// The reason of the failure, with the receiver's answer.
     pub async fn test(&self, now: Timestamp) -> Result<(), String> {
-        in_time(self.send(&[Message::test(now)], now)).await.map_err(|failure| failure.to_string())
+        in_time(self.send(&[Message::test(now)], now)).await.map_err(|failure| {
+            let is_untrusted = matches!(
+                failure,
+                Failure::Transport(TransportError::Connect(ConnectError::Handshake(_)))
+            );
+            let remedy =
+                "; if the receiver has a private certificate authority, give its certificate";
+            format!("{failure}{}", if is_untrusted { remedy } else { "" })
+        })
     }
 
     pub(super) fn period(&self) -> Duration {
@@ -188,7 +196,12 @@ impl Receiver {
     ) -> Result<Vec<u8>, Failure> {
         let (reply, answer) = self.http.exchange(url, request, ANSWER_BYTES_MAX).await?;
         let quote = if reply.status.is_success() { String::new() } else { self.quote(&answer) };
-        reply.check(now, quote).map(|()| answer)
+        reply.check(now, quote)?;
+        // No receiver confirms with markup, but the login page of a proxy has status 200.
+        if answer.trim_ascii_start().starts_with(b"<") {
+            return Err(Failure::Protocol(self.quote(&answer)));
+        }
+        Ok(answer)
     }
 
     /// Syslog has no acknowledgement, but a server closes a connection only after it has read to

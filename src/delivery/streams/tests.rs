@@ -64,6 +64,12 @@ async fn a_failed_test_quotes_the_answer_without_the_secret_and_the_path() {
             "bad\n token s3cret for /in/k3y".to_owned(),
             Err("403 Forbidden: bad token *** for ***"),
         ),
+        (
+            "splunk",
+            200,
+            "\n<!DOCTYPE html>Log in".to_owned(),
+            Err("it answered: <!DOCTYPE html>Log in"),
+        ),
         ("elastic", 200, "<html>".to_owned(), Err("it answered: <html>")),
         ("elastic", 200, bulk(400).to_string(), Err("no mapping")),
         ("elastic", 200, bulk(409).to_string(), Ok(())),
@@ -126,7 +132,7 @@ async fn a_rejected_record_is_replaced_by_a_notice_and_blocks_nothing() {
     let (cluster, control) = streaming(&server).await;
     record(&cluster, &["ann", "bob", "cid", "dan", "end"]).await;
     start(&cluster, &control);
-    assert_eq!(server.accepted_until("end").await, ["ann", "rejected", "cid", "dan", "end"]);
+    assert_eq!(server.accepted_until("end").await, ["ann", "ann", "rejected", "cid", "dan", "end"]);
 }
 
 #[tokio::test]
@@ -141,7 +147,25 @@ async fn a_receiver_that_refuses_everything_for_a_while_loses_no_record() {
     let (cluster, control) = streaming(&server).await;
     record(&cluster, &["end"]).await;
     start(&cluster, &control);
-    assert_eq!(server.accepted_until("end").await, ["rejected", "end"]);
+    assert_eq!(server.accepted_until("end").await, ["test", "end"]);
+}
+
+#[tokio::test]
+async fn a_receiver_that_takes_only_notices_stalls_the_stream() {
+    let is_record = |body: &str| body.contains("actor");
+    let mut server =
+        Server::start(move |body| (if is_record(body) { 400 } else { 200 }, String::new())).await;
+    let (cluster, control) = streaming(&server).await;
+    record(&cluster, &["ann", "bob", "cid"]).await;
+    cluster.ok(AdvanceLogStream { name: "siem".to_owned(), start_id: 0, record_id: 1 }).await;
+    start(&cluster, &control);
+    while failure_of(&cluster.state(), &Entity::Stream("siem".to_owned())).is_none() {
+        assert_eq!(cluster.state().log_cursor("siem"), 1);
+        cluster.wait_applied(cluster.applied_index() + 1).await;
+    }
+    assert!(
+        std::iter::from_fn(|| server.requests.try_recv().ok()).all(|request| !request.is_accepted)
+    );
 }
 
 #[tokio::test]
