@@ -11,7 +11,7 @@ use crate::time::{ZONE, is_formatted};
 pub(super) const COLORS: &[&str] =
     &["\x1b[38;5;9m", "\x1b[38;5;10m", "\x1b[38;5;14m", "\x1b[39m", "\x1b[m"];
 
-/// Width of a table without `--wide`, which fits a common terminal window.
+/// Width of a table without `--wide`, unless the terminal is wider.
 const WIDTH_MAX: usize = 120;
 /// Narrowest column into which a long name is split.
 const SPLIT_WIDTH_MIN: usize = 10;
@@ -146,16 +146,17 @@ impl Table {
     }
 }
 
-/// Shrinks the widest columns until the table fits [`WIDTH_MAX`], or nothing more can be wrapped.
+/// Shrinks the widest columns until the table fits its width, or nothing more can be wrapped.
 /// Long names are split only if wrapping between words is not enough.
 fn fitted_widths(table: &comfy_table::Table) -> Vec<u16> {
+    let limit = comfy_table::Table::new().width().map_or(0, usize::from).max(WIDTH_MAX);
     let mut widths = table.column_max_content_widths();
     let separators = " | ".len() * widths.len().saturating_sub(1);
     for word_max in [usize::MAX, SPLIT_WIDTH_MIN] {
         let minimums =
             Vec::from_iter((0..widths.len()).map(|column| minimum_width(table, column, word_max)));
         let total = widths.iter().copied().map(usize::from).sum::<usize>() + separators;
-        for _ in WIDTH_MAX..total {
+        for _ in limit..total {
             let loose =
                 (0..widths.len()).filter(|&column| usize::from(widths[column]) > minimums[column]);
             let Some(widest) = loose.max_by_key(|&column| widths[column]) else { break };

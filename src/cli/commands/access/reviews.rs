@@ -201,9 +201,13 @@ impl DecideArgs {
         }
         for word in &self.items {
             let number = word.parse::<u64>().ok();
-            let found = Vec::from_iter(items.iter().filter(|item| match number {
-                Some(number) => item.number == number,
-                None => item.user == *word,
+            let found = Vec::from_iter(items.iter().filter(|item| {
+                match number {
+                    Some(number) => item.number == number,
+                    None => [&*item.user, item.user.split('@').next().unwrap_or_default()]
+                        .iter()
+                        .any(|name| name.eq_ignore_ascii_case(word)),
+                }
             }));
             ensure!(!found.is_empty(), "no item matches {word:?}: {see}");
             ensure!(

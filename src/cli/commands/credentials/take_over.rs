@@ -2,6 +2,7 @@
 
 use clap::Args;
 use hydrascale_api_types::creators::{EntityJson, TAKE_OVER};
+use hydrascale_api_types::log_streams::LIST_LOG_STREAMS;
 use hydrascale_api_types::v2::webhooks::GET_WEBHOOK;
 use serde::Serialize;
 
@@ -40,11 +41,18 @@ pub(super) async fn run(id: &str, context: &mut Context<'_, '_>) -> anyhow::Resu
         return Ok(());
     }
     let answer = context.api()?.call(TAKE_OVER.call([&id])).await?;
-    context.out.result(&answer.key, &answer)
+    let text = if answer.key.is_empty() { format!("Took over {id}") } else { answer.key.clone() };
+    context.out.result(&text, &answer)
 }
 
-/// A webhook keeps the URL that its former holder chose, so the new one must see it.
+/// A webhook or a stream keeps the URL that its former holder chose, so the new one must see it.
 async fn question(id: &str, context: &mut Context<'_, '_>) -> anyhow::Result<String> {
+    if let Some(name) = id.strip_prefix("stream:") {
+        let streams = context.api()?.call(LIST_LOG_STREAMS.call([])).await?.streams;
+        let stream = streams.iter().find(|stream| stream.name == name);
+        let receiver = stream.map_or("nothing", |stream| &stream.summary);
+        return Ok(format!("Take over {id}, which sends the audit log as {receiver}?"));
+    }
     let Some(webhook) = id.strip_prefix("webhook:") else {
         return Ok(format!("Take over {id}, and replace its secret?"));
     };
@@ -75,9 +83,9 @@ impl TakeOverArgs {
         outcome
     }
 
-    /// The URL of a webhook needs a look, so the flag does not cover it.
+    /// The URL of a webhook or a stream needs a look, so the flag does not cover them.
     fn takes(self, kind: &str) -> bool {
-        self.take_over && kind != "webhook"
+        self.take_over && !matches!(kind, "webhook" | "stream")
     }
 
     async fn take_over(
@@ -98,7 +106,7 @@ impl TakeOverArgs {
             if is_wanted {
                 // A review would repeat the question of the command.
                 let key = context.api()?.without_review().call(TAKE_OVER.call([id])).await?.key;
-                taken_over.push(NewSecret { id: id.clone(), key });
+                taken_over.extend((!key.is_empty()).then(|| NewSecret { id: id.clone(), key }));
             }
         }
         Ok(())
