@@ -60,7 +60,7 @@ pub const FINISH_REVIEW: Endpoint<NoBody, ReviewJson, 1> =
 pub const APPLY_REVIEW: Endpoint<NoBody, AppliedRemovals, 1> =
     Endpoint::v1(Post, "/access/review/{id}/apply", Write(Policy), "review.apply")
         .sentence("applied", "apply the removals of %")
-        .openapi("applyAccessReview", "Remove the access that the reviewers have rejected")
+        .openapi("applyAccessReview", "Remove the access that a finished review has rejected")
         .parameters(&[ID])
         .with_dry_run_response()
         .expensive();
@@ -152,7 +152,7 @@ pub struct ReviewJson {
     pub open_removal_count: usize,
     /// True if the caller is one of the reviewers.
     pub is_reviewer: bool,
-    /// Reasons why the reviewers cannot finish an open review.
+    /// Contradicting decisions in an open review, and reasons why its reviewers cannot finish it.
     pub warnings: Vec<String>,
 }
 

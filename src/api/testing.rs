@@ -14,7 +14,8 @@ use hydrascale_net::clock::Clock;
 use hydrascale_netmap::NetmapConfig;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{
-    CreateApiKey, Done, PreAuthKeyProof, RedeemCliLogin, RegisterNode, StartCliLogin, StartLogin,
+    CreateApiKey, Done, LogDestination, PreAuthKeyProof, PutLogStream, RedeemCliLogin,
+    RegisterNode, StartCliLogin, StartLogin,
 };
 use hydrascale_state::secret::{SecretKind, SecretText};
 use hydrascale_state::testing::{PEPPER, login, registration_with};
@@ -202,6 +203,14 @@ impl TestTailnet {
                 ..login(auth_id, self.devices, self.devices + 100)
             })
             .await;
+    }
+
+    /// Stores a log stream that has no receiver.
+    pub async fn log_stream(&self, name: &str) {
+        let destination = LogDestination { format: "json".to_owned(), ..Default::default() };
+        let encrypted = self.webhooks.encrypt_destination(&self.cluster.state(), &destination);
+        let (name, encrypted_destination) = (name.to_owned(), encrypted.unwrap());
+        self.propose(PutLogStream { name, encrypted_destination, summary: String::new() }).await;
     }
 
     /// Stores an API key and returns its text.

@@ -223,12 +223,18 @@ async fn propose_decision(
         };
         call.set_target(audit_target(user, &request.group, decided_ms, &reasons));
     }
-    let group = found.map_or("", |(_, request)| &request.group);
-    let view = View::new(&call, &state).await?;
-    let matched = view.selectors(group, found.map(|(user, _)| user));
-    let op = DecideAccess { id, state: next, matched, duration_ms };
-    call.propose(op).await?;
+    change_request(&call, &state, DecideAccess { id, state: next, matched: None, duration_ms })
+        .await?;
     Ok(AccessRequestJson { decision_reason, ..respond(&call, id).await? })
+}
+
+/// Completes a decision with the selectors that match its users, and proposes it.
+async fn change_request(call: &Call, state: &State, op: DecideAccess) -> ApiResult<()> {
+    let found = state.access_request(op.id);
+    let group = found.map_or("", |(_, request)| &request.group);
+    let matched = View::new(call, state).await?.selectors(group, found.map(|(user, _)| user));
+    call.propose(DecideAccess { matched, ..op }).await?;
+    Ok(())
 }
 
 fn decision_reason(call: &Call) -> ApiResult<String> {

@@ -114,7 +114,12 @@ pub(crate) async fn save(
     locate: impl Fn(&str) -> String,
 ) -> ApiResult<()> {
     call.set_target(format!("log stream {name}"));
-    let encrypted_destination = call.webhooks().encrypt_destination(&call.state(), &destination)?;
+    let state = call.state();
+    let old = state.log_stream(name).map(|row| call.webhooks().decrypt_destination(&state, row));
+    if let Some(Ok(old)) = old {
+        call.extend_target(&changed_fields(&old, &destination));
+    }
+    let encrypted_destination = call.webhooks().encrypt_destination(&state, &destination)?;
     let receiver = receiver(call, destination).map_err(|error| at_field(&error, &locate))?;
     let summary = receiver.summary();
     if !call.is_dry_run() {
@@ -125,6 +130,25 @@ pub(crate) async fn save(
     }
     call.propose(PutLogStream { name: name.to_owned(), encrypted_destination, summary }).await?;
     Ok(())
+}
+
+/// Names the fields that differ, for the audit log, which must not have their values.
+fn changed_fields(old: &LogDestination, new: &LogDestination) -> String {
+    let fields = [
+        ("format", old.format != new.format),
+        ("URL", old.url != new.url),
+        ("user", old.user != new.user),
+        ("secret", old.secret != new.secret),
+        ("authorities", old.authority != new.authority),
+        ("compression", old.compression != new.compression),
+        ("period", old.period_minutes != new.period_minutes),
+        (
+            "bucket",
+            (&old.bucket, &old.region, &old.prefix) != (&new.bucket, &new.region, &new.prefix),
+        ),
+    ];
+    let names = Vec::from_iter(fields.into_iter().filter(|field| field.1).map(|field| field.0));
+    if names.is_empty() { "unchanged".to_owned() } else { format!("new {}", names.join(" and ")) }
 }
 
 fn receiver(call: &Call, destination: LogDestination) -> Result<Receiver, InvalidField> {

@@ -52,6 +52,7 @@ fn has_null(value: &Value) -> bool {
 #[tokio::test]
 async fn no_list_is_null() {
     let api = Api::new().await;
+    api.0.log_stream("default").await;
     for line in [
         r#"POST keys {"keyType":"client","scopes":["dns"],"capabilities":{"devices":{"create":{"tags":null}}}}"#,
         r#"POST webhooks {"endpointUrl":"https://chat.example","subscriptions":["nodeCreated"]}"#,

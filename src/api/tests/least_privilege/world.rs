@@ -204,10 +204,7 @@ async fn tailnet() -> TestTailnet {
     let mut tailnet = TestTailnet::new().await;
     tailnet.oidc = Config::from_text(&Environment::default(), Path::new("c"), CONFIG).unwrap().oidc;
     tailnet.allow_loopback();
-    let destination = pb::LogDestination { format: "json".to_owned(), ..Default::default() };
-    let encrypted = tailnet.webhooks.encrypt_destination(&tailnet.cluster.state(), &destination);
-    let (name, encrypted_destination) = ("default".to_owned(), encrypted.unwrap());
-    tailnet.propose(pb::PutLogStream { name, encrypted_destination, summary: String::new() }).await;
+    tailnet.log_stream("default").await;
     tailnet.node("ann", "laptop", &[]).await;
     tailnet.node("bob", "builder", &["tag:ci"]).await;
     tailnet.node("carol", "phone", &[]).await;

@@ -60,4 +60,6 @@ async fn a_secret_is_never_shown_and_goes_to_no_other_server() {
         tailnet.call("PATCH", "/log-stream/siem", Some(json!({"url": other}))).await;
     assert!(status == 400 && body.to_string().contains("body.secret"), "{body}");
     tailnet.ok("PATCH", "/log-stream/siem", json!({"url": other, "secret": "new"})).await;
+    let page = tailnet.ok("GET", "/audit?action=log_stream.update&result=done", json!({})).await;
+    assert_eq!(page["records"][0]["target"], "log stream siem, new URL and secret");
 }

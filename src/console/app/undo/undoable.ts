@@ -18,7 +18,6 @@ export const isUndoable = ({ action, actor, chain, result, target, time }: Audit
   result === 'done' &&
   chain.startsWith('changes') &&
   !actor.startsWith('scim:') &&
-  // This is the target of a revocation of temporary access.
-  !(action === 'review.apply' && target.startsWith('user ')) &&
+  !(action === 'review.apply' && target.includes(', revoke the temporary access of ')) &&
   now - Date.parse(time) < UNDO_PERIOD_MS &&
   UNDOABLE_ACTIONS.some((pattern) => pattern.test(action));

@@ -7,18 +7,18 @@ use hydrascale_api_types::NoBody;
 use hydrascale_api_types::reviews::{AppliedRemovals, OpenRemoval};
 use hydrascale_config::PolicyMode;
 use hydrascale_policy::explain::{Removal, Reviewed};
-use hydrascale_proto::state::v1::{AccessState, ReviewItemRow, ReviewRow, SetPolicy};
+use hydrascale_proto::state::v1::{AccessState, DecideAccess, ReviewItemRow, ReviewRow, SetPolicy};
 use hydrascale_state::{State, UserRole, awaits_removal};
 use hydrascale_syntax::hujson;
 use hydrascale_types::UserId;
 
-use super::render::source_of;
+use super::render::{conflicts, source_of};
 use super::{not_found, target};
 use crate::blocking::run_blocking;
 use crate::call::Call;
 use crate::error::{ApiError, ApiResult, ErrorKind};
 use crate::routes::Path;
-use crate::v1::access::propose_decision;
+use crate::v1::access::change_request;
 use crate::v1::access::report::require_named_areas;
 use crate::v1::policy::{author, current_text, set_policy};
 use crate::v1::users::{propose_role, provider_of_role};
@@ -120,6 +120,10 @@ pub(super) async fn apply(mut call: Call, [id]: Path<1>, _: NoBody) -> ApiResult
     require_named_areas(&call, "an access review")?;
     let (state, id) = target(&mut call, &id)?;
     let review = state.reviews().get(id).ok_or_else(|| not_found(id))?;
+    if review.finished_at_ms.is_none() {
+        let detail = format!("the decisions of review {id} can still change: finish it first");
+        return Err(ApiError::new(ErrorKind::Conflict, detail));
+    }
     let mut steps =
         Vec::from_iter(Removals::of(&call, &state, review).await?.steps.into_values().flatten());
     // The caller must keep their rights until the end. Several items can need the same step.
@@ -129,24 +133,24 @@ pub(super) async fn apply(mut call: Call, [id]: Path<1>, _: NoBody) -> ApiResult
     steps.dedup_by(|one, other| (&one.text, &one.action) == (&other.text, &other.action));
     let (names, others): (Vec<_>, Vec<_>) =
         steps.into_iter().partition(|step| matches!(step.action, Some(Removal::Name(_))));
-    let mut applied = AppliedRemovals { done: Vec::new(), open: Vec::new(), warnings: Vec::new() };
+    let mut applied =
+        AppliedRemovals { done: Vec::new(), open: Vec::new(), warnings: conflicts(&state, review) };
     if !names.is_empty() {
-        let result =
-            remove_names(&call, &state, review, &names).await.map(|found| applied.warnings = found);
+        let result = remove_names(&call, &state, review, &names)
+            .await
+            .map(|found| applied.warnings.extend(found));
         note(&mut applied, names, result)?;
     }
     for step in others {
         let mut call = call.clone();
+        call.extend_target(&step.text);
         let result = match step.action {
-            Some(Removal::Request(request)) => {
-                propose_decision(call, &request.to_string(), AccessState::Ended.into(), None)
-                    .await
-                    .map(drop)
+            Some(Removal::Request(id)) => {
+                let op =
+                    DecideAccess { id, state: AccessState::Ended.into(), ..Default::default() };
+                change_request(&call, &call.newest_state(), op).await
             }
-            Some(Removal::Role) => {
-                call.extend_target(&step.text);
-                propose_role(&call, step.user.0, UserRole::Member).await
-            }
+            Some(Removal::Role) => propose_role(&call, step.user.0, UserRole::Member).await,
             Some(Removal::Name(_) | Removal::ProviderGroup | Removal::Rule) | None => {
                 applied.open.push(step.text);
                 continue;

@@ -1,5 +1,7 @@
 //! A review as one caller sees it.
 
+use std::collections::BTreeMap;
+
 use hydrascale_api_types::reviews::{
     Decision, ReviewDetails, ReviewGrantJson, ReviewItemJson, ReviewJson, ReviewState, ReviewerJson,
 };
@@ -11,6 +13,9 @@ use hydrascale_types::{Timestamp, UserId};
 
 use super::removals::Removals;
 use crate::call::Call;
+
+/// Maximum number of warnings about decisions that contradict each other.
+const CONFLICTS_MAX: usize = 20;
 
 pub(super) struct View<'a> {
     state: &'a State,
@@ -60,7 +65,7 @@ impl<'a> View<'a> {
     }
 
     fn warnings(&self) -> Vec<String> {
-        let mut warnings = Vec::new();
+        let mut warnings = conflicts(self.state, self.review);
         let mut active = Vec::new();
         let has_member_page = self.state.settings().is_some_and(|settings| settings.member_page);
         for reviewer in &self.review.reviewers {
@@ -132,6 +137,25 @@ impl<'a> View<'a> {
             removal: removals.describe(row.number),
         }
     }
+}
+
+/// Describes access that one item keeps and another removes, such as a group that is a subject and
+/// also opens a reviewed tag.
+pub(super) fn conflicts(state: &State, review: &ReviewRow) -> Vec<String> {
+    let key = |row: &ReviewItemRow| (row.item.map(|item| item.user_id), source_of(review, row));
+    let items = || state.reviews().items(review.id);
+    let removed = BTreeMap::from_iter(
+        items().filter(|row| awaits_removal(row)).map(|row| (key(row), row.number)),
+    );
+    let kept = items().filter(|row| row.decision() == ReviewDecision::Keep);
+    let warnings = kept.filter_map(|row| {
+        let (number, name, source) = (row.number, &row.user_name, source_of(review, row));
+        let other = removed.get(&key(row)).filter(|_| source.starts_with("group:"))?;
+        Some(format!(
+            "item {number} keeps {name} in {source}, but the removal of item {other} ends that too"
+        ))
+    });
+    warnings.take(CONFLICTS_MAX).collect()
 }
 
 /// Returns the group, role or selector through which an item's user has the access.

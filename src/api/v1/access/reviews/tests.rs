@@ -4,7 +4,7 @@ use hydrascale_config::PolicyMode;
 use serde_json::{Value, json};
 
 use crate::Access;
-use crate::testing::{TestTailnet, session};
+use crate::testing::{TestTailnet, session, sign_in};
 
 const POLICY: &str = r#"{
     "groups": {"group:ops": ["ann@", "bob@", "cid@"]}, // on call
@@ -42,11 +42,20 @@ async fn send(
     (head.status().as_u16(), body)
 }
 
-async fn remove_bob(tailnet: &TestTailnet) {
-    let decision = json!({"items": [2, 4], "decision": "remove"});
-    let (status, body) =
-        send(tailnet, &session(tailnet, 1).await, "POST", "/1/decide", decision).await;
-    assert_eq!((status, &body["openRemovalCount"]), (200, &json!(2)), "{body}");
+/// Lets cid, as a second reviewer, keep ann. Ann keeps cid and removes the other items.
+async fn finish(tailnet: &TestTailnet, id: u8, removed: &[u64]) {
+    let path = |action: &str| format!("/access/review/{id}{action}");
+    tailnet.ok("PATCH", &path(""), json!({"reviewers": ["1", "3"]})).await;
+    for (user, items, decision) in
+        [(3, &[1][..], "keep"), (1, &[3], "keep"), (1, removed, "remove")]
+    {
+        let key = sign_in(tailnet, user, 10 + items[0] as u8).await;
+        let body = json!({"items": items, "decision": decision});
+        let (status, body) = send(tailnet, &key, "POST", &format!("/{id}/decide"), body).await;
+        assert_eq!(status, 200, "{body}");
+    }
+    assert_eq!(tailnet.call("POST", &path("/apply"), None).await.0, 409);
+    tailnet.ok("POST", &path("/finish"), json!({})).await;
 }
 
 #[tokio::test]
@@ -73,7 +82,7 @@ async fn only_an_active_reviewer_sees_and_decides_and_never_about_their_own_acce
 #[tokio::test]
 async fn removals_are_applied_show_in_the_history_and_can_be_undone() {
     let tailnet = start().await;
-    remove_bob(&tailnet).await;
+    finish(&tailnet, 1, &[2, 4]).await;
     tailnet.control.advance(Duration::from_mins(1));
     let since = tailnet.control.now();
     let applied = tailnet.ok("POST", "/access/review/1/apply", json!({})).await;
@@ -93,7 +102,7 @@ async fn removals_are_applied_show_in_the_history_and_can_be_undone() {
     let comment = tailnet.cluster.state().policy().unwrap().comment.clone();
     assert_eq!(comment, "Access review 1 (group:ops, role:admin)");
 
-    let records = tailnet.ok("GET", "/audit?action=review.apply", json!({})).await;
+    let records = tailnet.ok("GET", "/audit?action=review.apply&result=done", json!({})).await;
     for record in records["records"].as_array().unwrap() {
         tailnet.ok("POST", "/undo", json!({"record": record["id"]})).await;
     }
@@ -107,9 +116,41 @@ async fn removals_are_applied_show_in_the_history_and_can_be_undone() {
 #[tokio::test]
 async fn a_name_in_a_policy_file_stays_an_open_item() {
     let mut tailnet = start().await;
-    remove_bob(&tailnet).await;
+    finish(&tailnet, 1, &[2, 4]).await;
     tailnet.policy_mode = PolicyMode::File;
     let applied = tailnet.ok("POST", "/access/review/1/apply", json!({})).await;
     assert_eq!(applied["done"], json!(["change the role of bob to member"]));
     assert_eq!(applied["open"], json!(["remove bob from group:ops in line 2 of the policy file"]));
+}
+
+#[tokio::test]
+async fn temporary_access_is_revoked_after_a_change_of_the_policy() {
+    let tailnet = start().await;
+    tailnet.ok("PUT", "/access/group/group:ops", json!({"maxDurationMs": 60_000})).await;
+    let grant =
+        json!({"user": "4", "group": "group:ops", "reason": "incident", "durationMs": 60_000});
+    tailnet.ok("POST", "/access/grant", grant).await;
+    tailnet
+        .ok("POST", "/access/review", json!({"subjects": ["group:ops"], "reviewers": ["1"]}))
+        .await;
+    finish(&tailnet, 2, &[2, 4]).await;
+    tailnet.ok("POST", "/access/review/2/apply", json!({})).await;
+    assert_eq!(tailnet.ok("GET", "/access/request/1", json!({})).await["state"], "ended");
+    let page = tailnet.ok("GET", "/audit?action=review.apply&result=done", json!({})).await;
+    let target = "review 2 (group:ops), revoke the temporary access of dan to group:ops";
+    assert_eq!(page["records"][0]["target"], target);
+}
+
+#[tokio::test]
+async fn keeping_and_removing_the_same_membership_is_pointed_out() {
+    let tailnet = start().await;
+    let review = json!({"subjects": ["group:ops", "tag:db"], "reviewers": ["4"]});
+    tailnet.ok("POST", "/access/review", review).await;
+    let dan = session(&tailnet, 4).await;
+    send(&tailnet, &dan, "POST", "/2/decide", json!({"items": [2], "decision": "remove"})).await;
+    let (_, review) =
+        send(&tailnet, &dan, "POST", "/2/decide", json!({"items": [4, 5], "decision": "keep"}))
+            .await;
+    let warning = "item 5 keeps bob in group:ops, but the removal of item 2 ends that too";
+    assert_eq!(review["warnings"], json!([warning]));
 }
