@@ -160,7 +160,8 @@ impl<'a> Watch<'a> {
         let [before, after] = [&self.view.engine.table, &engine.table];
         let policy_bytes = if change.policy { engine.document().text_bytes } else { 0 };
         self.steps.charge(FOLLOW_STEPS * engine.plan.terms.len() + policy_bytes, REPORT)?;
-        let has_same_indexes = after.ids().starts_with(before.ids());
+        let has_same_indexes =
+            std::ptr::eq(after.ids(), before.ids()) || after.ids().starts_with(before.ids());
         let edits_rules = change.policy && !has_same_rules(&self.view.engine, &engine);
         let changes_rules = edits_rules || change.services || change.settings;
         let mut touched = NodeSet::default();
@@ -170,7 +171,15 @@ impl<'a> Watch<'a> {
                 let Some(index) = after.index(*id).or_else(|| before.index(*id)) else { continue };
                 let has_access = state.node(*id).is_some_and(|node| node.has_access(replay.at()));
                 active.set(index, has_access && after.node(index).is_some());
-                let is_same = before.node(index) == after.node(index)
+                // Most new versions of a client meet the same postures.
+                let is_same = before
+                    .node(index)
+                    .zip(after.node(index))
+                    .is_some_and(|(old, new)| old.equals_but_for_device(new))
+                    && self.sources.chunks(1).all(|term| {
+                        self.view.engine.terms.any_match(term, index)
+                            == engine.terms.any_match(term, index)
+                    })
                     && active.contains(index) == self.view.active.contains(index);
                 touched.set(index, !is_same);
             }

@@ -274,7 +274,7 @@ fn each_kind_of_command_changes_the_history() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(16))]
+    #![proptest_config(ProptestConfig::with_cases(32))]
 
     #[test]
     fn a_past_report_is_the_one_taken_then_and_a_period_is_their_union(
