@@ -41,7 +41,8 @@ pub(crate) fn check(step: &Step<'_>, found: &mut Vec<Violation>) {
     );
 }
 
-/// Compares all but the numbers of map streams, which contain the position in the log.
+/// Compares all but the numbers of map streams, which contain the position in the log, and the
+/// history of access, which has the result of each entry.
 fn equals_single_commands(step: &Step<'_>, commands: &[Command], outcomes: &[&Outcome]) -> bool {
     let mut state = step.before.clone();
     let mut ctx = *step.ctx;
@@ -66,7 +67,9 @@ fn without_number(mut outcome: Outcome) -> Outcome {
 }
 
 fn rows_without_numbers(state: &State) -> impl Iterator<Item = Row> {
-    state.rows().map(|mut row| {
+    let is_history =
+        |row: &Row| matches!(table_name(&row.key), Some("access_changes" | "access_history"));
+    state.rows().filter(move |row| !is_history(row)).map(|mut row| {
         if table_name(&row.key) == Some("map_streams") {
             let mut stream = MapStreamRow::decode(row.value).unwrap_or_default();
             stream.stream_no = None;

@@ -48,7 +48,13 @@ fn rows_max(state: &State, table: &str) -> usize {
     let providers = state.scim().iter().count();
     match table {
         "tailnet" | "acme" | "derp_sources" | "extra_records" | "overrides" | "pending_lock"
-        | "token_keys" | "stored_provider" => 1,
+        | "token_keys" | "stored_provider" | "access_history" => 1,
+        // 208 MiB, and each row counts at least 160 bytes.
+        "access_changes" => 1_363_148,
+        "reviews" => 256,
+        "review_items" => 200_000,
+        "log_streams" => 8,
+        "log_cursors" => state.log_streams().count(),
         "map_streams" | "node_locks" | "node_marks" | "routers" => state.node_count(),
         "ephemeral_timers" | "service_reports" | "service_regions" => state.node_count(),
         "services" => 1000,

@@ -202,6 +202,11 @@ fn access_events(operation: &Operation<'_>) -> Vec<Event> {
 fn other_events(operation: &Operation<'_>) -> Vec<Event> {
     let [old, new] = [&operation.before, &operation.after].map(State::current_policy_version);
     let mut events: Vec<Event> = occurred(new, [(PolicyUpdate, old != new)]).collect();
+    if let Op::ObserveReview(op) = operation.op {
+        let mut overdue = operation.before.reviews().overdue(operation.now);
+        let is_new = overdue.any(|review| review.id == op.id && !review.is_announced_overdue);
+        events.extend(occurred(op.id, [(AccessReviewOverdue, is_new)]));
+    }
     for old in operation.before.webhooks().iter() {
         let new = operation.after.webhooks().get(old.id);
         let differs = |new: &WebhookRow| {

@@ -5,6 +5,7 @@
 
 mod absence;
 mod access;
+mod access_history;
 mod accounts;
 mod address_pools;
 mod audit;
@@ -17,10 +18,12 @@ mod ephemeral;
 mod events;
 mod history;
 mod ids;
+mod log_streams;
 mod monitor;
 mod operation;
 mod paths;
 mod preconditions;
+mod reviews;
 pub mod revocation;
 mod routers;
 mod rows;

@@ -6,6 +6,7 @@ use hydrascale_types::Timestamp;
 
 use crate::Invariant::Atomic;
 use crate::absence::Absences;
+use crate::access_history::Past;
 use crate::credentials::Credentials;
 use crate::ephemeral::EphemeralNodes;
 use crate::ids::Ids;
@@ -14,7 +15,8 @@ use crate::violation::require;
 use crate::work::RevokedNodes;
 use crate::{
     Violation, access, accounts, address_pools, audit, batch, bounds, change, check_state,
-    creators, events, history, paths, preconditions, running_time, settings, work,
+    creators, events, history, log_streams, paths, preconditions, reviews, running_time, settings,
+    work,
 };
 
 /// Command with its effect.
@@ -41,6 +43,7 @@ pub struct Monitor {
     ephemeral: EphemeralNodes,
     deleted: DeletedNodes,
     revoked: RevokedNodes,
+    past: Past,
     /// Time after the previous command.
     now: Option<Timestamp>,
 }
@@ -75,6 +78,8 @@ impl Monitor {
             paths::check(operation, &mut found);
             preconditions::check(operation, &mut found);
             history::check(operation, &mut found);
+            log_streams::check(operation, &mut found);
+            reviews::check(operation, &mut found);
             running_time::check(operation, &mut found);
             settings::check(operation, &mut found);
             work::check(operation, &mut found);
@@ -97,6 +102,7 @@ impl Monitor {
         }
         audit::check_writes(step, &operations, &mut found);
         change::check(step, earlier, now, &mut found);
+        self.past.observe(step, earlier, &mut found);
         batch::check(step, &mut found);
         bounds::check_backlog(step, now, &mut found);
         bounds::check_deadlines(step.after, now, &mut found);

@@ -31,6 +31,12 @@ impl Monitored {
         tailnet.commands().fold(empty, Self::with)
     }
 
+    /// Lets a millisecond pass.
+    pub(crate) fn later(mut self) -> Self {
+        self.ctx.now = self.ctx.now.saturating_add(std::time::Duration::from_millis(1));
+        self
+    }
+
     /// Applies a command that must be accepted.
     pub(crate) fn with(mut self, op: Op) -> Self {
         let result = self.apply(op).outcome.result;

@@ -45,6 +45,12 @@ pub enum Invariant {
     Settings,
     /// No subnet is routed to a router while another one is healthier.
     Routers,
+    /// The history of access reproduces earlier states.
+    AccessHistory,
+    /// Nobody reviews their own access, and the decisions of a finished review stay.
+    Reviews,
+    /// The cursor of a log stream only advances, and stays within the audit log.
+    Streams,
 }
 
 impl fmt::Display for Invariant {
@@ -70,6 +76,9 @@ impl fmt::Display for Invariant {
             Self::Access => "access on request",
             Self::Settings => "settings",
             Self::Routers => "choice of routers",
+            Self::AccessHistory => "history of access",
+            Self::Reviews => "access reviews",
+            Self::Streams => "log streams",
         })
     }
 }

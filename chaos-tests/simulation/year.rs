@@ -34,7 +34,8 @@ const AUDIT_BYTES_MAX: u64 = 1 << 20;
 const AUDIT_RECORDS_MIN: usize = 100;
 
 /// Tables that the churn must fill. Without rows in each, the run is void.
-const CHURNED: [&str; 17] = [
+const CHURNED: [&str; 18] = [
+    "access_changes",
     "users",
     "nodes",
     "pre_auth_keys",
@@ -236,7 +237,7 @@ fn a_year_with_churn_on_every_fifth_day_levels_off() {
 #[test]
 fn a_year_without_retention_does_not_level_off() {
     let failures = run(DAY * 15, false).failures.join("\n");
-    for table in ["pre_auth_keys", "audit"] {
+    for table in ["pre_auth_keys", "audit", "access_changes"] {
         assert!(failures.contains(&format!("table {table} grows")), "{failures}");
     }
 }

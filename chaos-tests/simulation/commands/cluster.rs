@@ -72,6 +72,7 @@ impl<'a> Draw<'a> {
         let switch = [0, 1, 1];
         let lifetime = [0, 60 * DAY_MS, 400 * DAY_MS];
         let (key, values) = self.one_of([
+            ("access_history.max_age", lifetime),
             ("auto_update.enabled", switch),
             ("device_approval", [0, 0, 1]),
             ("max_lifetime.api_v2", lifetime),

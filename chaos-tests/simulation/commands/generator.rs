@@ -187,7 +187,7 @@ impl Draw<'_> {
 
 /// Returns true for the commands that are accepted only inside `Audited`.
 const fn needs_caller(op: &Op) -> bool {
-    matches!(op, Op::RedeemSignInLink(_) | Op::RequestAccess(_))
+    matches!(op, Op::RedeemSignInLink(_) | Op::RequestAccess(_) | Op::DecideReview(_))
 }
 
 /// Returns true for the commands that contain other commands.

@@ -14,6 +14,7 @@ mod generator;
 mod import;
 mod keys;
 mod lock;
+mod log_streams;
 mod logins;
 mod mix;
 mod nodes;
@@ -21,6 +22,7 @@ mod policy;
 mod preconditions;
 pub mod reflect;
 mod restore;
+mod reviews;
 mod rights;
 mod services;
 mod tailnets;
@@ -147,6 +149,18 @@ commands! {
     RequestAccess 3 request_access,
     DecideAccess 3 decide_access,
     GrantAccess 3 grant_access,
+
+    TrimAccessHistory 1 trim_access_history,
+    StartReview 2 start_review,
+    UpdateReview 1 update_review,
+    DecideReview 4 decide_review,
+    FinishReview 2 finish_review,
+    CancelReview 1 cancel_review,
+    ObserveReview 2 observe_review,
+
+    PutLogStream 1 put_log_stream,
+    DeleteLogStream 1 delete_log_stream,
+    AdvanceLogStream 2 advance_log_stream,
 
     CreatePreAuthKey 5 create_pre_auth_key,
     ExpirePreAuthKey 2 expire_pre_auth_key,

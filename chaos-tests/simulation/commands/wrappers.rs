@@ -101,6 +101,8 @@ impl Draw<'_> {
         let caller = match super::name(&op) {
             "RedeemSignInLink" => Some(self.link_caller()),
             "RequestAccess" => Some(self.person()),
+            "DecideReview" => Some(self.reviewer(&op)),
+            "FinishReview" => self.maybe(70, || self.reviewer(&op)),
             "DecideAccess" | "GrantAccess" => self.maybe(70, || self.person()),
             name if OF_CALLERS.contains(&name) => self.maybe(50, || self.caller()),
             _ => self.maybe(5, || self.caller()),

@@ -7,7 +7,7 @@ use hydrascale_machine::FEATURE_LEVELS;
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::finish_sign_in::Decision;
 use hydrascale_proto::state::v1::{self, Command, outcome};
-use hydrascale_state::testing::{init, settings};
+use hydrascale_state::testing::{init, op, settings};
 use hydrascale_state::{ApplyContext, State};
 use hydrascale_types::Timestamp;
 
@@ -97,6 +97,8 @@ impl Churn {
             }),
             ..init()
         }))?;
+        // Shorter than the default, so that it is reached in the first half year.
+        self.apply(op::change_setting("access_history.max_age", Some(90 * 24 * HOUR_MS)))?;
         self.apply(Op::CreateOauthClient(v1::CreateOauthClient {
             id: OAUTH_CLIENT.into(),
             secret_hash: key(0),
