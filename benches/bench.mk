@@ -25,9 +25,15 @@ BENCH_TOOLS = namespace $(foreach row,$(or $(ROW),default),$(BENCH_TOOLS_$(row))
 
 .PHONY: bench
 bench: setup-build
+# A year of changes needs an injected clock, so this row runs on the state machine, without a cluster.
+ifeq ($(ROW),history)
+	@$(STAGE) bench-build $(PROFILE_BUILD) --bin history-bench
+	@$(STAGE) bench $(CARGO_TARGET_DIR)/$(PROFILE_DIR)/history-bench
+else
 	@$(STAGE) tools .ci/tools $(sort $(BENCH_TOOLS))
 	@$(STAGE) bench-build $(PROFILE_BUILD) --bin hs-bench --bin hs-load
 	@$(if $(BENCH_NEEDS_BASELINE),$(STAGE) predecessor-build .ci/predecessor $(BASELINE_COMMIT) $(BENCH_BASELINE_PROFILE))
 	@RUST_LIB_BACKTRACE=0 $(STAGE) bench $(BENCH) $(ROW) $(ARGS) --baseline $(BENCH_BASELINE) \
 	  $(if $(HEADSCALE),--headscale $(HEADSCALE))
 	@$(if $(BENCH_IS_PROFILED),,$(BENCH) report)
+endif
