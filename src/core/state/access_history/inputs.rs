@@ -158,7 +158,8 @@ pub(super) fn node(id: NodeId, inputs: &NodeInputs, owner_suspended: bool) -> No
         awaits_approval: inputs.awaits_approval,
         owner_suspended,
         expires_at: inputs.expires_at_ms.map(Timestamp::from_unix_ms),
-        expired_on_request: inputs.is_logged_out || inputs.is_locked_out,
+        // The expiry has the time of a logout. That of an expired node is not recorded as a change.
+        expired_on_request: inputs.is_locked_out,
         created_at: Timestamp::from_unix_ms(inputs.created_at_ms),
         // No report reads the other fields.
         disco_key: None,

@@ -62,6 +62,17 @@ fn what_no_report_reads_is_not_recorded() {
 }
 
 #[test]
+fn revoking_a_key_that_has_expired_does_not_expire_it_earlier() {
+    let mut net = start();
+    net.expire(NodeId(1), Some(10));
+    net.tick_after(20);
+    net.expire(NodeId(1), Some(0));
+    let has_access =
+        |at| net.state.replay(at, at).unwrap().state().nodes[&NodeId(1)].has_access(at);
+    assert_eq!([9, 10].map(after).map(has_access), [true, false]);
+}
+
+#[test]
 fn ephemeral_nodes_displace_only_each_other() {
     let mut net = start();
     let tags = Vec::from_iter((0..100).map(|number| format!("tag:{number:a>100}")));
