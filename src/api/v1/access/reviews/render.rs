@@ -65,7 +65,14 @@ impl<'a> View<'a> {
     }
 
     fn warnings(&self) -> Vec<String> {
-        let mut warnings = conflicts(self.state, self.review);
+        let ReviewRow { subjects, grants, .. } = self.review;
+        let empty = subjects.iter().filter(|name| grants.iter().all(|one| one.subject != **name));
+        let mut warnings = Vec::from_iter(empty.map(|name| {
+            format!(
+                "{name} has no items: at the start, it had no active node that a person could reach"
+            )
+        }));
+        warnings.extend(conflicts(self.state, self.review));
         let mut active = Vec::new();
         let has_member_page = self.state.settings().is_some_and(|settings| settings.member_page);
         for reviewer in &self.review.reviewers {

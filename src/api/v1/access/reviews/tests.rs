@@ -154,3 +154,12 @@ async fn keeping_and_removing_the_same_membership_is_pointed_out() {
     let warning = "item 5 keeps bob in group:ops, but the removal of item 2 ends that too";
     assert_eq!(review["warnings"], json!([warning]));
 }
+
+#[tokio::test]
+async fn a_tag_without_an_active_node_is_pointed_out() {
+    let tailnet = start().await;
+    tailnet.ok("DELETE", "/node/1", json!({})).await;
+    let review = json!({"subjects": ["tag:db"], "reviewers": ["4"]});
+    let started = tailnet.ok("POST", "/access/review", review).await;
+    assert!(started["warnings"][0].as_str().unwrap().starts_with("tag:db has no items"));
+}
