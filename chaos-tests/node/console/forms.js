@@ -12,7 +12,7 @@ const { startEndpoint } = require('./mock-endpoint');
 
 const OPERATOR = 'apikeys create --scope all,cluster:secrets';
 /** Requests that only ask, although their method is not GET. */
-const QUESTIONS = /\/dry-run\/|\/(check|validate|explain|chunks)\b/;
+const QUESTIONS = /\/dry-run\/|\/(check|validate|explain|inventory)\b/;
 /** Buttons that submit a form with current values. */
 const SAVES = /^(Save|Rename|Set role|Update draft)$/;
 const RAW_TEXT = /(^|[\s(])--[a-z]|expected [ui]\d+|at line \d+ column|\[object |undefined|NaN/;
