@@ -346,8 +346,16 @@ async fn a_restored_directory_has_the_state_with_its_keys_and_is_restored_once()
     config.timing_multiplier = TIMING_MULTIPLIER;
     let restored = Arc::new(Machine::new());
     let replica = Replica::start(config, listener, restored.clone()).await.unwrap();
-    // The first row contains the counters, which a restore advances.
-    let rows = |machine: &Machine| machine.state().rows().skip(1).collect::<Vec<_>>();
+    // The first row contains the counters, which a restore advances. Two tables note the lost time.
+    let is_marked = |key: &[u8]| {
+        hydrascale_state::table_name(key)
+            .is_some_and(|name| ["audit", "access_history"].contains(&name))
+    };
+    let rows = |machine: &Machine| {
+        machine.state().rows().skip(1).filter(|row| !is_marked(&row.key)).collect::<Vec<_>>()
+    };
+    let last = restored.state().audit_log().before(u64::MAX).next().cloned().unwrap();
+    assert_eq!(last.entry.unwrap().action, hydrascale_state::AUDIT_SKIP_ACTION);
     assert_eq!(rows(&restored), rows(&machine));
     assert_ne!(restored.state().digest(), machine.state().digest());
     check_keys(&restored.state());

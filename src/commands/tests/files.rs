@@ -55,6 +55,7 @@ const UNREAD_KEYS: &[&str] = &[
 /// Arguments without which a command does not read its file, by the start of the command.
 const ARGUMENTS: &[(&str, &str)] = &[
     ("api --input", "/api/v1/policy/check"),
+    ("audit streams", "siem --format json --url http://10.0.0.1"),
     ("import headscale", "--dry-run --db DATABASE"),
     ("oidc set", "--issuer invalid --client-id c"),
     ("policy check --members", "--offline -"),
