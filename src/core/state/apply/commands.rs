@@ -110,7 +110,7 @@ commands! {
     DecideGrace      => decide_grace,       MIN, Tailnet, Ready, Write(Users), Admin,                Own, No(REVOCATION);
 
     // Off-boarding and links. A linked account's provider can give the user any role.
-    OffboardUser => offboard_user, MIN, Tailnet, Ready, Needs(Rights::OFFBOARDING), Revocation, Own, No(REVOCATION);
+    OffboardUser => offboard_user, by(offboard_level), Tailnet, Ready, Needs(Rights::OFFBOARDING), Revocation, Own, No(REVOCATION);
     LinkUsers    => link_users,    MIN, Tailnet, Ready, Needs(Rights::ALL),         Admin,      Own, No(ACCOUNT);
 
     // Single sign-on and SCIM
@@ -274,6 +274,11 @@ fn audited_level(audited: &v1::Audited) -> u32 {
 
 fn record_level(op: &v1::RecordAudit) -> u32 {
     if op.entries.iter().any(|entry| entry.rank.is_some()) { FEATURE_LEVELS.max } else { MIN }
+}
+
+/// The previous version refuses the kind `stream`.
+fn offboard_level(op: &v1::OffboardUser) -> u32 {
+    if op.end.iter().chain(&op.hand_over).any(|text| text == "stream") { MAX } else { MIN }
 }
 
 fn create_webhook_level(op: &v1::CreateWebhook) -> u32 {
