@@ -5,6 +5,7 @@ use std::num::{NonZeroU16, NonZeroU32, NonZeroUsize, ParseIntError};
 use std::path::PathBuf;
 use std::str::FromStr;
 
+use hydrascale_sidecar::DEFAULT_SOCKET;
 use ipnet::IpNet;
 use tracing::level_filters::LevelFilter;
 
@@ -20,7 +21,7 @@ pub struct IngressArgs {
     )]
     pub(crate) listen: Vec<Listen>,
     /// Socket of the tailscaled that is the ingress node
-    #[arg(long, value_name = "PATH", default_value = "/var/run/tailscale/tailscaled.sock")]
+    #[arg(long, value_name = "PATH", default_value = DEFAULT_SOCKET)]
     pub(crate) tailscaled_socket: PathBuf,
     /// TCP address for /metrics and /health
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:9091")]

@@ -1,13 +1,13 @@
 //! One connection: admission, the choice of its node, and the hand-over.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use hydrascale_connections::{self as connections, ConnectionLimiter};
 use hydrascale_net::acceptor::{Acceptor, Connection, Rejection};
 use hydrascale_net::proxy_protocol::ProxySenders;
 use hydrascale_net::reloadable::Reloadable;
+use hydrascale_sidecar::Tailscaled;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -16,7 +16,7 @@ use crate::directory::{Directory, Target};
 use crate::hello::{self, Hello, HelloError};
 use crate::metrics::{Metrics, Refusal};
 use crate::pipe::Pipe;
-use crate::tailscaled::{self, RequestError, Stream};
+use crate::tailscaled::{self, DialError, Stream};
 use crate::usage::Usage;
 
 /// Time for the whole ClientHello, which clients send at once.
@@ -28,7 +28,7 @@ const HANDSHAKES_MAX: usize = 1024;
 
 /// Data that all connections share.
 pub(crate) struct Ingress {
-    pub(crate) socket: PathBuf,
+    pub(crate) tailscaled: Tailscaled,
     pub(crate) directory: Reloadable<Directory>,
     pub(crate) usage: Usage,
     pub(crate) metrics: Metrics,
@@ -42,7 +42,7 @@ impl Ingress {
         let senders =
             ProxySenders { networks: args.proxy_protocol.clone(), ..ProxySenders::default() };
         Self {
-            socket: args.tailscaled_socket.clone(),
+            tailscaled: Tailscaled::new(args.tailscaled_socket.clone()),
             directory: Reloadable::default(),
             usage: Usage::new(args.limits),
             metrics: Metrics::default(),
@@ -120,13 +120,13 @@ impl Ingress {
     ) -> Result<Stream, Refusal> {
         let has_tun = self.directory.get().has_tun;
         let connected = async {
-            let mut stream = tailscaled::dial(&self.socket, target.peer_api, has_tun).await?;
+            let mut stream = tailscaled::dial(&self.tailscaled, target.peer_api, has_tun).await?;
             tailscaled::hand_over(&mut stream, client, to).await?;
             Ok(stream)
         };
-        connected.await.map_err(|error: RequestError| {
+        connected.await.map_err(|error: DialError| {
             tracing::debug!(node.id = target.id, %error, "cannot pass a connection to its node");
-            match matches!(error, RequestError::Node(_)) {
+            match matches!(error, DialError::Node(_)) {
                 true => Refusal::NodeRefused,
                 false => Refusal::NodeUnreachable,
             }

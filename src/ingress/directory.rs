@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
+use hydrascale_sidecar::{NotRunning, check_running};
 use hydrascale_types::{FUNNEL_INGRESS, FunnelPorts};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -43,27 +44,11 @@ impl NodeStatus {
     }
 }
 
-/// Fields of the state of Tailnet Lock (`ipnstate.TailnetLockStatus`).
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-pub(crate) struct LockStatus {
-    enabled: bool,
-    node_key_signed: bool,
-}
-
 /// Reason why `tailscaled` is no ingress.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NotAnIngress {
-    #[error("this node is logged out, or its key has expired; run `tailscale up`")]
-    LoggedOut,
-    #[error(
-        "this node is waiting for approval; an administrator must run `hydrascale nodes approve`"
-    )]
-    NotApproved,
-    #[error("this node is not signed under Tailnet Lock; see `tailscale lock status`")]
-    LockedOut,
-    #[error("tailscaled is in the state {0}; see `tailscale status`")]
-    NotRunning(String),
+    #[error(transparent)]
+    NotRunning(#[from] NotRunning),
     #[error("this node needs a tag that has the {FUNNEL_INGRESS:?} attribute in nodeAttrs")]
     NoAttribute,
 }
@@ -87,20 +72,14 @@ pub(crate) struct Directory {
 
 impl Directory {
     /// Returns the peers that have a list of Funnel ports, which only the control server can give.
-    pub(crate) fn of(status: &Status, lock: &LockStatus) -> Result<Self, NotAnIngress> {
-        match status.backend_state.as_str() {
-            "Running" => {}
-            "NeedsLogin" => return Err(NotAnIngress::LoggedOut),
-            "NeedsMachineAuth" => return Err(NotAnIngress::NotApproved),
-            other => return Err(NotAnIngress::NotRunning(other.to_owned())),
-        }
+    pub(crate) fn of(status: &Status, is_locked_out: bool) -> Result<Self, NotAnIngress> {
+        check_running(&status.backend_state)?;
         let mut own = status.own.iter().flat_map(NodeStatus::attributes);
         if !own.any(|name| name == FUNNEL_INGRESS) {
             return Err(NotAnIngress::NoAttribute);
         }
-        // Such a node still has its peers, but they drop its packets.
-        if lock.enabled && !lock.node_key_signed {
-            return Err(NotAnIngress::LockedOut);
+        if is_locked_out {
+            return Err(NotRunning::LockedOut.into());
         }
         let is_reachable = |api: &SocketAddr| {
             let mut own = status.addresses.iter().flatten();
