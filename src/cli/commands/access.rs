@@ -4,6 +4,7 @@ mod groups;
 mod history;
 mod report;
 mod reviews;
+mod usage;
 
 use std::time::Duration;
 

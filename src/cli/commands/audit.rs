@@ -41,7 +41,7 @@ pub enum AuditCommand {
     },
     /// Verify the hash chains to check that no record was edited or removed
     Verify(VerifyArgs),
-    /// Manage streams, which send the audit log to other systems
+    /// Manage streams, which send the audit log, connections or sessions to other systems
     #[command(subcommand)]
     Streams(StreamsCommand),
 }

@@ -11,6 +11,7 @@ use crate::commands::apikeys::ApikeysCommand;
 use crate::commands::audit::AuditCommand;
 use crate::commands::auth::AuthCommand;
 use crate::commands::certificate::CertificateCommand;
+use crate::commands::connections::ConnectionsCommand;
 use crate::commands::credentials::CredentialsCommand;
 use crate::commands::debug::DebugCommand;
 use crate::commands::dns::DnsCommand;
@@ -26,15 +27,16 @@ use crate::commands::preauthkeys::PreauthkeysCommand;
 use crate::commands::reservations::ReservationsCommand;
 use crate::commands::routes::RoutesCommand;
 use crate::commands::services::ServicesCommand;
+use crate::commands::sessions::SessionsCommand;
 use crate::commands::settings::SettingsCommand;
 use crate::commands::status::StatusArgs;
 use crate::commands::undo::UndoArgs;
 use crate::commands::users::UsersCommand;
 use crate::commands::webhooks::WebhooksCommand;
 use crate::commands::{
-    access, api, apikeys, audit, auth, certificate, credentials, debug, dns, federated_identities,
-    groups, health, keys, login, nodes, oauth_clients, oidc, policy, preauthkeys, reservations,
-    routes, services, settings, status, undo, users, webhooks,
+    access, api, apikeys, audit, auth, certificate, connections, credentials, debug, dns,
+    federated_identities, groups, health, keys, login, nodes, oauth_clients, oidc, policy,
+    preauthkeys, reservations, routes, services, sessions, settings, status, undo, users, webhooks,
 };
 use crate::{Context, Spelling};
 
@@ -122,6 +124,12 @@ pub enum CommonCommand {
     /// Read, verify and stream the audit log
     #[command(subcommand)]
     Audit(AuditCommand),
+    /// Show who has connected to servers, subnets and exit nodes
+    #[command(subcommand)]
+    Connections(ConnectionsCommand),
+    /// List and replay recorded SSH sessions
+    #[command(subcommand)]
+    Sessions(SessionsCommand),
     /// Undo a change, or all changes of a credential or a user since a time
     ///
     /// Shows a preview and asks. Changes of nodes, users, the policy, routes, DNS, services and
@@ -228,6 +236,8 @@ async fn call(command: CommonCommand, context: &mut Context<'_, '_>) -> anyhow::
         CommonCommand::Reservations(command) => reservations::run(command, context).await,
         CommonCommand::Access(command) => access::run(command, context).await,
         CommonCommand::Audit(command) => audit::run(command, context).await,
+        CommonCommand::Connections(command) => connections::run(command, context).await,
+        CommonCommand::Sessions(command) => sessions::run(command, context).await,
         CommonCommand::Undo(args) => undo::run(args, context).await,
         CommonCommand::Certificate(command) => certificate::run(command, context).await,
         CommonCommand::Dns(command) => dns::run(command, context).await,

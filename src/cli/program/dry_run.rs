@@ -14,6 +14,7 @@ pub(crate) const TAILNET_COMMANDS: &[&str] = &[
     "access",
     "apikeys",
     "auth",
+    "connections",
     "credentials",
     "debug",
     "dns",

@@ -13,16 +13,18 @@ use hydrascale_policy::explain::{AccessReport, ReportQuery, ReportRow, access_re
 use hydrascale_state::State;
 use hydrascale_types::Timestamp;
 
-use super::history;
+use super::{history, usage};
 use crate::columns::{self, Column, variant};
 use crate::context::Context;
 use crate::table::or_empty;
 use crate::time;
 
-/// Time that a report on the past gets in addition to `cli.timeout`: a replica's own limit.
+/// Time that a report gets in addition to `cli.timeout`: a replica's own limit.
 const HISTORY_TIME: Duration = Duration::from_secs(30);
 
-const COLUMNS: [Column<ReportRow>; 14] = [
+const NO_ACCESS: &str = "No rule gives this access";
+
+const COLUMNS: [Column<ReportRow>; 15] = [
     ("Name", |row| vec![row.name.clone()]),
     ("Kind", |row| variant(row.kind)),
     ("Devices", |row| row.devices.clone()),
@@ -37,13 +39,14 @@ const COLUMNS: [Column<ReportRow>; 14] = [
     ("Approvers", |row| row.approvers.clone()),
     ("Until", |row| vec![time::shown(row.until)]),
     ("Notes", |row| row.notes.clone()),
+    (usage::HEADING, |row| usage::cell(row.usage)),
 ];
 
 /// Arguments of `access report`.
 #[derive(Debug, Args)]
 pub struct ReportArgs {
     /// Node, tag, address, subnet, host, service, internet or *, with an optional :PORT
-    #[arg(required_unless_present_any = ["user", "group"])]
+    #[arg(required_unless_present_any = ["user", "group", "unused"])]
     destination: Option<String>,
     /// List only the access of the user with this name, email address or ID
     #[arg(short, long)]
@@ -64,6 +67,10 @@ pub struct ReportArgs {
     #[arg(long, value_name = "TIME", value_parser = time::parse_start)]
     #[arg(conflicts_with_all = ["since", "until"])]
     at: Option<Timestamp>,
+    /// List only the access that connection logs show to be unused since this time, such as 90d
+    #[arg(long, value_name = "TIME", value_parser = time::parse_start)]
+    #[arg(conflicts_with_all = ["since", "until", "at", "backup"])]
+    unused: Option<Timestamp>,
     /// Print CSV instead of a table
     #[arg(long)]
     csv: bool,
@@ -96,8 +103,21 @@ impl ReportArgs {
             let history = api.waiting_longer(HISTORY_TIME).call(call).await?;
             return history::print(&history, self.csv, context);
         }
-        let report = api.call(self.filtered(GET_ACCESS_REPORT.call([]))).await?.0;
-        print(&report, self.csv, context)
+        let is_unfiltered =
+            self.destination.is_none() && self.user.is_none() && self.group.is_none();
+        let call = self
+            .filtered(GET_ACCESS_REPORT.call([]))
+            .optional_query("destination", is_unfiltered.then_some("*"))
+            .optional_query("unusedSince", self.unused);
+        let report = api.waiting_longer(HISTORY_TIME).call(call).await?.0;
+        let Some(since) = self.unused else { return print(&report, self.csv, NO_ACCESS, context) };
+        // An older replica ignores the parameter, and lists all access.
+        ensure!(
+            report.rows.iter().all(|row| row.usage.is_some()),
+            "the server cannot tell which access is unused: upgrade it"
+        );
+        let nothing = format!("No access is known to be unused since {}", time::format(since));
+        print(&report, self.csv, &nothing, context)
     }
 
     fn filtered<R>(&self, call: Call<NoBody, R>) -> Call<NoBody, R> {
@@ -132,17 +152,24 @@ fn print_past(
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     context.out.hint(&format!("Access at {}", time::format(report.at)));
-    print(report, as_csv, context)
+    print(report, as_csv, NO_ACCESS, context)
 }
 
-fn print(report: &AccessReport, as_csv: bool, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+fn print(
+    report: &AccessReport,
+    as_csv: bool,
+    if_empty: &str,
+    context: &mut Context<'_, '_>,
+) -> anyhow::Result<()> {
     context.warn(&report.warnings);
     let rows = &report.rows;
     if as_csv {
-        return context.out.bytes(columns::csv(&COLUMNS, rows).as_bytes());
+        let has_usage = rows.iter().any(|row| row.usage.is_some());
+        let shown = &COLUMNS[..COLUMNS.len() - usize::from(!has_usage)];
+        return context.out.bytes(columns::csv(shown, rows).as_bytes());
     }
     if rows.is_empty() {
-        return context.out.result("No rule gives this access", report);
+        return context.out.result(if_empty, report);
     }
     let text = columns::table(&COLUMNS, rows).render(context.out.table_style());
     context.out.result(&text, report)

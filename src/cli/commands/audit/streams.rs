@@ -8,11 +8,12 @@ use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use clap::{Args, Subcommand};
 use hydrascale_api_types::log_streams::{
     CREATE_LOG_STREAM, DELETE_LOG_STREAM, DestinationFields, LIST_LOG_STREAMS, LogFormat,
-    LogStreamJson, NewLogStream, UPDATE_LOG_STREAM,
+    LogRecords, LogStreamJson, NewLogStream, UPDATE_LOG_STREAM,
 };
 use hydrascale_config::BucketConfig;
 
 use crate::client::FieldFlags;
+use crate::columns::variant;
 use crate::context::Context;
 use crate::table::{Table, or_empty};
 use crate::targets::{Kind, for_each};
@@ -53,9 +54,18 @@ pub enum StreamsCommand {
         #[arg(value_name = "NAME")]
         names: Vec<String>,
     },
-    /// Test a receiver, and stream the audit log to it, starting with the oldest record
+    /// Test a receiver, and stream records to it; the audit log starts with its oldest record
     #[command(mut_arg("format", |format| format.required(true)))]
-    Create(StreamArgs),
+    Create {
+        /// Name and receiver.
+        #[command(flatten)]
+        stream: StreamArgs,
+        /// What the stream carries; sessions are described without their content
+        #[arg(long, default_value = "audit")]
+        #[arg(value_parser = PossibleValuesParser::new(["audit", "connections", "sessions"])
+            .try_map(|name| serde_json::from_value::<LogRecords>(name.into())))]
+        records: LogRecords,
+    },
     /// Change the given settings of a stream, and test its receiver
     #[command(mut_group("Receiver", |flags| flags.required(true)))]
     Set(StreamArgs),
@@ -166,8 +176,8 @@ pub(super) async fn run(
     let (verb, stream) = match command {
         StreamsCommand::List { names } => return list(&names, context).await,
         StreamsCommand::Delete { names } => return delete(names, context).await,
-        StreamsCommand::Create(StreamArgs { name, receiver }) => {
-            let body = NewLogStream { name, destination: receiver.fields(context)? };
+        StreamsCommand::Create { stream: StreamArgs { name, receiver }, records } => {
+            let body = NewLogStream { name, records, destination: receiver.fields(context)? };
             ("Created", api.send_flags(&CREATE_LOG_STREAM.call([]), &body, FLAGS).await?)
         }
         StreamsCommand::Set(StreamArgs { name, receiver }) => {
@@ -183,10 +193,12 @@ async fn list(names: &[String], context: &mut Context<'_, '_>) -> anyhow::Result
     let mut streams = context.api()?.call(LIST_LOG_STREAMS.call([])).await?.streams;
     STREAMS.retain(&mut streams, names)?;
     context.warn(&Vec::from_iter(streams.iter().filter_map(|stream| stream.paused.clone())));
-    let mut table = Table::new(&["Name", "Receiver", "Last record"]);
+    let mut table = Table::new(&["Name", "Records", "Receiver", "Last record"]);
     for stream in &streams {
+        let records = variant(stream.records).concat();
         table.row(
-            [&stream.name, &stream.summary, &stream.last_record].map(|text| text.as_str().into()),
+            [&stream.name, &records, &stream.summary, &stream.last_record]
+                .map(|text| text.as_str().into()),
         );
     }
     table.optional_column("Waiting since", &streams, |stream| time::shown(stream.waiting_since));

@@ -7,6 +7,7 @@ use hydrascale_api_types::reviews::{
     ReviewDetails, ReviewGrantJson, ReviewItemJson, ReviewJson, ReviewState,
 };
 
+use super::super::usage;
 use crate::columns::{self, Column, variant};
 use crate::context::Context;
 use crate::table::TableStyle;
@@ -48,6 +49,10 @@ fn item_columns<'a>() -> [Column<Row<'a>>; 10] {
     ]
 }
 
+fn usage_column<'a>() -> Column<Row<'a>> {
+    (usage::HEADING, |row| usage::cell(row.item.usage))
+}
+
 /// Columns with what the text output has above its tables.
 fn heading_columns<'a>() -> [Column<Row<'a>>; 11] {
     [
@@ -87,7 +92,8 @@ pub(super) fn details(
         rows.push(Row { review, grant, item });
     }
     if as_csv {
-        let columns = [item_columns().as_slice(), &heading_columns()].concat();
+        let mut columns = [item_columns().as_slice(), &heading_columns()].concat();
+        columns.extend(items.iter().any(|item| item.usage.is_some()).then(usage_column));
         return context.out.bytes(columns::csv(&columns, &rows).as_bytes());
     }
     let mut by_grant = BTreeMap::<usize, Vec<Row<'_>>>::new();
@@ -111,7 +117,10 @@ fn section(grant: &ReviewGrantJson, rows: &[Row<'_>], style: TableStyle) -> Stri
         let mark = if grant.added.contains(phrase) { " (new)" } else { "" };
         text += &format!("  {phrase}{mark}\n");
     }
-    text += &(columns::table(&item_columns(), rows).render(style) + "\n");
+    let mut columns = item_columns().to_vec();
+    // Reviewers read it before they decide.
+    columns.insert(3, usage_column());
+    text += &(columns::table(&columns, rows).render(style) + "\n");
     let own = rows.iter().filter(|row| row.item.is_own && row.review.is_reviewer);
     for row in own.filter(|row| row.review.state != ReviewState::Finished) {
         text += &format!("Item {} is your own access, for another reviewer.\n", row.item.number);
