@@ -2,7 +2,7 @@
 //! access that every local user has.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -58,6 +58,15 @@ pub enum RequestError {
     Decode(#[from] serde_json::Error),
 }
 
+/// Node that `tailscaled` knows.
+#[derive(Clone, Debug)]
+pub struct Peer {
+    /// ID of the node.
+    pub id: u64,
+    /// Its addresses in the tailnet.
+    pub addresses: Vec<IpAddr>,
+}
+
 /// Client of a local API. Each request has its own connection.
 #[derive(Clone, Debug)]
 pub struct Tailscaled {
@@ -84,6 +93,14 @@ impl Tailscaled {
     /// # Errors
     /// `tailscaled` does not answer.
     pub async fn whois(&self, address: SocketAddr) -> Result<Option<u64>, RequestError> {
+        Ok(self.identify(address).await?.map(|node| node.id))
+    }
+
+    /// Returns the node whose ID [`Self::whois`] returns.
+    ///
+    /// # Errors
+    /// `tailscaled` does not answer.
+    pub async fn identify(&self, address: SocketAddr) -> Result<Option<Peer>, RequestError> {
         #[derive(Deserialize)]
         struct WhoIs {
             #[serde(rename = "Node")]
@@ -93,10 +110,16 @@ impl Tailscaled {
         struct Node {
             #[serde(rename = "ID")]
             id: u64,
+            #[serde(rename = "Addresses")]
+            prefixes: Option<Vec<String>>,
         }
         let address = SocketAddr::new(address.ip().to_canonical(), address.port());
         let found = self.find::<WhoIs>(&format!("whois?proto=tcp&addr={address}")).await?;
-        Ok(found.map(|found| found.node.id))
+        Ok(found.map(|WhoIs { node }| {
+            let prefixes = node.prefixes.iter().flatten();
+            let addresses = prefixes.filter_map(|prefix| prefix.split('/').next()?.parse().ok());
+            Peer { id: node.id, addresses: addresses.collect() }
+        }))
     }
 
     /// Returns true if Tailnet Lock is on and this node has no signature. Such a node still has its
