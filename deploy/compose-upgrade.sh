@@ -48,4 +48,8 @@ on "$replica" cluster upgrade check --wait "${timeout}s" >/dev/null
 
 # The other services of this image. HAProxy keeps running, because it has the connections of all clients.
 up stun $($compose --profile funnel ps --services | grep -x ingress)
+if $compose --profile recorder ps --services | grep -qx recorder; then
+  echo "a changed recorder restarts as soon as no session is open, or after 15 minutes"
+  up recorder
+fi
 on "$replica" cluster upgrade status

@@ -130,9 +130,57 @@ services:
     networks: {default: {ipv4_address: 172.30.0.16}}
     restart: unless-stopped
 
+  # A recorder of SSH sessions (reference/recorder.md): RECORDER_AUTH_KEY=KEY docker compose --profile recorder up --detach --no-recreate
+  recorder:
+    profiles: [recorder]
+    image: *image
+    pull_policy: never
+    # tailscaled gives identity tokens only to root. The image's own entrypoint would change to another user.
+    user: root
+    entrypoint: [hydrascale]
+    cap_drop: [ALL]
+    cap_add: [NET_BIND_SERVICE]
+    security_opt: ["no-new-privileges:true"]
+    command: [recorder, --tailscaled-socket, /run/tailscale/tailscaled.sock]
+    volumes: ["recorder-spool:/var/lib/hydrascale-recorder", "recorder-socket:/run/tailscale"]
+    depends_on: {secret: {condition: service_completed_successfully}, recorder-node: {condition: service_started}}
+    # tailscaled forwards the sessions to its own loopback address.
+    network_mode: service:recorder-node
+    restart: unless-stopped
+    # There is no second recorder, so this one accepts sessions until it can stop without interrupting any.
+    stop_signal: SIGHUP
+    stop_grace_period: 15m
+
+  recorder-node:
+    profiles: [recorder]
+    image: docker.io/tailscale/tailscale:v1.104.4
+    hostname: recorder
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+    environment:
+      TS_AUTHKEY: ${RECORDER_AUTH_KEY:-}
+      TS_AUTH_ONCE: "true"
+      TS_EXTRA_ARGS: --login-server=http://${HOST}:8080
+      TS_SOCKET: /run/tailscale/tailscaled.sock
+      TS_STATE_DIR: /var/lib/tailscale
+      TS_USERSPACE: "true"
+    volumes: ["recorder-state:/var/lib/tailscale", "recorder-socket:/run/tailscale"]
+    networks: {default: {ipv4_address: 172.30.0.17}}
+    restart: unless-stopped
+
 networks:
   default:
     ipam: {config: [{subnet: 172.30.0.0/24}]}
 
 # Compose takes a name of one letter for a Windows drive, and silently does not mount that volume.
-volumes: {secret: {}, backups: {}, data-a: {}, data-b: {}, data-c: {}, ingress-state: {}, ingress-socket: {}}
+volumes:
+  secret: {}
+  backups: {}
+  data-a: {}
+  data-b: {}
+  data-c: {}
+  ingress-state: {}
+  ingress-socket: {}
+  recorder-spool: {}
+  recorder-state: {}
+  recorder-socket: {}

@@ -2,8 +2,10 @@
 
 import json
 import re
+import shutil
 import tempfile
 import unittest
+from pathlib import Path
 
 import yaml
 
@@ -21,6 +23,7 @@ PLATFORM = yaml.safe_load("""
     service: {loadBalancerClass: my-class, labels: {a: my-service}, extraPorts: [{name: my-port, port: 50443}]}
     relay: {host: "relay-{index}.example.com", loadBalancerClass: my-relay}
     funnel: {replicas: 2, authKeySecret: my-key, service: {loadBalancerClass: my-funnel}}
+    recorder: {enabled: true, authKeySecret: my-recorder, args: [my-flag], storage: {className: my-spool}}
     backup: {url: "s3://my-bucket", recoverySecret: my-recovery, envSecret: my-credentials}
     extraEnv: [{name: A, value: my-variable}]
     extraEnvFrom: [{configMapRef: {name: my-environment}}]
@@ -73,6 +76,7 @@ class Templates(unittest.TestCase):
     def test_values_that_cannot_work_are_refused(self):
         for values, error in [
             ({"replicas": 4}, "replicas"),
+            ({"recorder": {"enabled": True}}, "set recorder.authKeySecret"),
             ({"hook": {"enabled": False}}, "set existingSecret"),
             ({"image": {"tag": "0.1.0"}}, "0.2.0 or newer"),
             ({"tlsSecret": "a", "config": {"tls_letsencrypt_hostname": "a"}}, "not both"),
@@ -110,6 +114,27 @@ class Templates(unittest.TestCase):
     def test_openshift_can_choose_the_user(self):
         manifests = template(PLATFORM | {"podSecurityContext": dict.fromkeys(["runAsUser", "runAsGroup", "fsGroup"])})
         self.assertNotRegex(manifests, r"\b999\b")
+
+    def test_a_recorder_can_drain_while_its_tailscaled_runs(self):
+        sysctl = {"name": "net.ipv4.tcp_syncookies", "value": "1"}
+        objects = render({"recorder": {"enabled": True, "authKeySecret": "a"}, "podSecurityContext": {"sysctls": [sysctl]}})
+        recorders = objects["StatefulSet/hs-recorder"]["spec"]
+        pod = recorders["template"]["spec"]
+        self.assertEqual(recorders["replicas"], 2)
+        self.assertIn("--drain-timeout=3600s", pod["containers"][0]["args"])
+        self.assertGreater(pod["terminationGracePeriodSeconds"], 3630)
+        self.assertEqual([(item["name"], item["restartPolicy"]) for item in pod["initContainers"]], [("tailscaled", "Always")])
+        self.assertEqual(pod["securityContext"]["sysctls"], [sysctl, {"name": "net.ipv4.ip_unprivileged_port_start", "value": "80"}])
+        self.assertEqual(objects["StatefulSet/hs"]["spec"]["template"]["spec"]["securityContext"]["sysctls"], [sysctl])
+
+    def test_a_release_with_the_values_of_an_older_chart_can_add_recorders(self):
+        values = {"recorder": {"enabled": True, "authKeySecret": "a"}}
+        with tempfile.TemporaryDirectory() as directory:
+            chart = shutil.copytree(CHART, Path(directory, "chart"))
+            older = yaml.safe_load((CHART / "values.yaml").read_text()) | {"serverUrl": URL} | values
+            (chart / "values.yaml").write_text(json.dumps(older))
+            manifests = run("helm", "template", "hs", chart, "--namespace=vpn")
+        self.assertIn(render(values)["StatefulSet/hs-recorder"], list(yaml.safe_load_all(manifests)))
 
     def test_the_alerts_select_the_job_of_the_pod_monitor(self):
         objects = render({"podMonitor": {"enabled": True}, "prometheusRule": {"enabled": True}})

@@ -46,6 +46,16 @@ class Packages(Test):
         self.check_service(guest, state)
         guest.run("apt-get purge --yes hydrascale; test ! -e /etc/hydrascale; ls -A /var/lib/hydrascale | grep .")
 
+    def test_an_upgrade_restarts_an_idle_recorder_and_a_removal_stops_it(self):
+        guest = self.boot()
+        guest.run(f"{INSTALL}; systemctl enable --now hydrascale-recorder")
+        waits = lambda: "start tailscaled" in guest.run("curl -s 127.0.0.1:9092/health || true")
+        restarts = lambda: guest.run("systemctl show --value --property NRestarts hydrascale-recorder").strip()
+        until("it waits for tailscaled", waits)
+        self.assertIn("as soon as no session is open", guest.run(INSTALL))
+        until("it is restarted", lambda: restarts() == "1" and waits())
+        guest.run("apt-get remove --yes hydrascale; not systemctl is-active hydrascale-recorder")
+
     def test_the_rpm_keeps_state_and_configuration_from_an_upgrade_to_its_removal(self):
         guest = self.boot(DIST / "hydrascale.rpm")
         # The database of rpm is empty in Debian.

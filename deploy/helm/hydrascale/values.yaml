@@ -62,6 +62,25 @@ funnel:
   resources:
     requests: {cpu: 100m, memory: 64Mi}
 
+# Recorders of SSH sessions (reference/recorder.md): pods with `hydrascale recorder` and tailscaled. They need Kubernetes 1.29.
+recorder:
+  enabled: false
+  replicas: 2
+  # Secret whose key `authkey` is a reusable pre-auth key with the tag of the recorders. It must not be ephemeral.
+  authKeySecret: ""
+  # Time for which a stopping pod waits for its open sessions.
+  drainSeconds: 3600
+  # Further flags of `hydrascale recorder`, such as --spool-size=20000.
+  args: []
+  tailscaleImage: tailscale/tailscale:v1.104.4
+  # Volume of each pod, for the node's key and for sessions that are not uploaded yet. An upgrade cannot change it.
+  storage:
+    size: 5Gi
+    className: ""
+  # Of each of the two containers.
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+
 # Keys of config-example.yaml. The chart sets the addresses, the paths and the bootstrap.
 config:
   prefixes:

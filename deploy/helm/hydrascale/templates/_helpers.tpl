@@ -8,6 +8,11 @@ app.kubernetes.io/name: hydrascale-funnel
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
+{{- define "hydrascale.recorderSelector" -}}
+app.kubernetes.io/name: hydrascale-recorder
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end }}
+
 {{/* Labels of an object or a pod. Takes `root`, and optionally the application's `name` and `extra` labels. */}}
 {{- define "hydrascale.labels" }}
   {{- $labels := dict

@@ -3,7 +3,7 @@ Every template starts with this. `helm upgrade --reuse-values` hides the default
 the newest value is missing. files/defaults.yaml links to values.yaml, which templates cannot read.
 */}}
 {{- define "hydrascale.addDefaults" }}
-  {{- if not (hasKey .Values "terminationGracePeriodSeconds") }}
+  {{- if not (hasKey (.Values.recorder | default dict) "tailscaleImage") }}
     {{- $defaults := omit (.Files.Get "files/defaults.yaml" | fromYaml) "config" "resources" }}
     {{- range $key, $value := mergeOverwrite $defaults .Values }}
       {{- $_ := set $.Values $key $value }}
