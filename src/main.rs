@@ -16,11 +16,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use hydrascale_agent::AgentArgs;
 use hydrascale_cli::Output;
 use hydrascale_commands::Hooks;
 use hydrascale_config::{Config, Environment, LogConfig, LogFormat};
 use hydrascale_demo::DemoArgs;
 use hydrascale_ingress::IngressArgs;
+use hydrascale_recorder::{RecorderArgs, Signals};
 use mimalloc::MiMalloc;
 use rustix::process::{self, Resource, Rlimit, setrlimit};
 use tokio::runtime::{Builder, Runtime};
@@ -38,7 +40,7 @@ fn main() -> ExitCode {
     disable_core_dumps();
     let argv: Vec<_> = env::args_os().collect();
     let environment = Environment::of_process();
-    let hooks = Hooks { serve, demo: run_demo, ingress };
+    let hooks = Hooks { serve, demo: run_demo, ingress, recorder, agent };
     ExitCode::from(Output::with_standard_streams(|out| {
         hydrascale_commands::run(&argv, &environment, &hooks, out)
     }))
@@ -62,7 +64,8 @@ fn serve(config: Config) -> anyhow::Result<()> {
         let _telemetry = hydrascale_telemetry::init(&config.log, config.otlp.as_ref(), &name)?;
         let stop = CancellationToken::new();
         let reload = Arc::new(Notify::new());
-        let _guard = tokio::spawn(handle_signals(stop.clone(), reload.clone())?);
+        let hang_up = Arc::clone(&reload);
+        let _guard = tokio::spawn(handle_signals([stop.clone()], move || hang_up.notify_one())?);
         anyhow::Ok(Box::pin(hydrascale_server::serve(config, stop, reload)).await)
     };
     match run_to_end(runtime()?, serving, SHUTDOWN_TIMEOUT)? {
@@ -81,13 +84,39 @@ fn start_again(program: io::Result<PathBuf>) -> io::Error {
 }
 
 fn ingress(args: &IngressArgs) -> anyhow::Result<()> {
+    let log = LogConfig { level: args.log_level, format: LogFormat::Text };
+    let stop = CancellationToken::new();
+    run_sidecar("ingress", &log, [stop.clone()], || (), hydrascale_ingress::run(args, stop))
+}
+
+fn recorder(args: &RecorderArgs) -> anyhow::Result<()> {
+    let log = LogConfig { level: args.log_level, format: LogFormat::Text };
+    let signals = Signals::default();
+    let Signals { when_idle, drain, now } = signals.clone();
+    let running = hydrascale_recorder::run(args, signals);
+    run_sidecar("recorder", &log, [drain, now], move || when_idle.cancel(), running)
+}
+
+fn agent(args: &AgentArgs) -> anyhow::Result<()> {
+    let log = LogConfig { level: args.log_level, format: LogFormat::Text };
+    let stop = CancellationToken::new();
+    run_sidecar("agent", &log, [stop.clone()], || (), hydrascale_agent::run(args, stop))
+}
+
+/// Runs a program that works beside an official client. [`handle_signals`] describes `stops` and
+/// `on_hang_up`.
+fn run_sidecar<const N: usize>(
+    name: &str,
+    log: &LogConfig,
+    stops: [CancellationToken; N],
+    on_hang_up: impl Fn() + Send + 'static,
+    program: impl Future<Output = Result<(), impl Into<anyhow::Error>>>,
+) -> anyhow::Result<()> {
     let serving = async {
-        let log = LogConfig { level: args.log_level, format: LogFormat::Text };
-        let _telemetry = hydrascale_telemetry::init(&log, None, "ingress")?;
+        let _telemetry = hydrascale_telemetry::init(log, None, name)?;
         hydrascale_server::raise_open_files_limit();
-        let stop = CancellationToken::new();
-        let _guard = tokio::spawn(handle_signals(stop.clone(), Arc::default())?);
-        Ok(hydrascale_ingress::run(args, stop).await?)
+        let _guard = tokio::spawn(handle_signals(stops, on_hang_up)?);
+        program.await.map_err(Into::into)
     };
     run_to_end(runtime()?, serving, SHUTDOWN_TIMEOUT)
 }
@@ -101,26 +130,28 @@ fn run_to_end<T>(runtime: Runtime, work: impl Future<Output = T>, shutdown_timeo
     outcome
 }
 
-/// Returns a future that notifies `reload` on SIGHUP, to read the configuration and the files that
-/// it names again, and cancels `stop` on SIGTERM, SIGINT or SIGQUIT.
-fn handle_signals(
-    stop: CancellationToken,
-    reload: Arc<Notify>,
+/// Returns a future that calls `on_hang_up` at each SIGHUP, and cancels the next of `stops` at each
+/// SIGTERM, SIGINT or SIGQUIT.
+fn handle_signals<const N: usize>(
+    stops: [CancellationToken; N],
+    on_hang_up: impl Fn(),
 ) -> anyhow::Result<impl Future<Output = ()>> {
     let mut hang_up = signal(SignalKind::hangup()).context("cannot handle SIGHUP")?;
     let mut terminate = signal(SignalKind::terminate()).context("cannot handle SIGTERM")?;
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot handle SIGINT")?;
     let mut quit = signal(SignalKind::quit()).context("cannot handle SIGQUIT")?;
     Ok(async move {
-        loop {
-            tokio::select! {
-                _ = terminate.recv() => break,
-                _ = interrupt.recv() => break,
-                _ = quit.recv() => break,
-                _ = hang_up.recv() => reload.notify_one(),
+        for stop in stops {
+            loop {
+                tokio::select! {
+                    _ = terminate.recv() => break,
+                    _ = interrupt.recv() => break,
+                    _ = quit.recv() => break,
+                    _ = hang_up.recv() => on_hang_up(),
+                }
             }
+            stop.cancel();
         }
-        stop.cancel();
     })
 }
 

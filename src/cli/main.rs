@@ -22,8 +22,8 @@ enum Command {
     #[command(subcommand)]
     Tailnets(TailnetsCommand),
     #[command(aliases = [
-        "backup", "config", "configtest", "demo", "doctor", "export", "generate", "import", "ingress",
-        "setup", "stun",
+        "agent", "backup", "config", "configtest", "demo", "doctor", "export", "generate", "import",
+        "ingress", "recorder", "setup", "stun",
     ])]
     Serve(Missing),
 }

@@ -3,10 +3,12 @@
 use std::net::SocketAddr;
 
 use clap::Subcommand;
+use hydrascale_agent::AgentArgs;
 use hydrascale_cli::program::CommonCommand;
 use hydrascale_demo::DemoArgs;
 use hydrascale_doctor::DoctorArgs;
 use hydrascale_ingress::IngressArgs;
+use hydrascale_recorder::RecorderArgs;
 
 use super::args::NewTailnetArgs;
 use super::backup::BackupCommand;
@@ -45,6 +47,17 @@ pub(super) enum Command {
     /// Runs beside a tailscaled whose tag has the attribute "funnel-ingress" in the policy. It needs
     /// no configuration file.
     Ingress(IngressArgs),
+    /// Record the sessions of Tailscale SSH, and upload them to the archive
+    ///
+    /// Runs beside a tailscaled whose tag the policy names as a recorder, as root or as its operator.
+    /// It needs no configuration file. After SIGTERM it accepts no sessions, and waits for the open
+    /// ones. After SIGHUP it goes on accepting sessions, and exits as soon as none is open.
+    Recorder(RecorderArgs),
+    /// Report the connections that reach this node from the tailnet
+    ///
+    /// Runs as root beside the tailscaled of a Linux server, subnet router or exit node. It needs no
+    /// configuration file.
+    Agent(AgentArgs),
     /// Check the configuration and the files that it names, and list the ports that will be open
     Configtest(NewTailnetArgs),
     /// Check an installation, and print the remedy for each problem

@@ -29,6 +29,7 @@ mod tests;
 use std::ffi::OsString;
 use std::path::Path;
 
+use hydrascale_agent::AgentArgs;
 use hydrascale_cli::Output;
 use hydrascale_cli::commands::access::AccessCommand;
 use hydrascale_cli::commands::audit::AuditCommand;
@@ -38,6 +39,7 @@ use hydrascale_demo::DemoArgs;
 use hydrascale_doctor::Found;
 use hydrascale_ingress::IngressArgs;
 use hydrascale_raft::Replica;
+use hydrascale_recorder::RecorderArgs;
 use hydrascale_server::ServeError;
 
 use self::args::NewTailnetArgs;
@@ -54,6 +56,10 @@ pub struct Hooks {
     pub demo: fn(DemoArgs, &Environment) -> anyhow::Result<()>,
     /// Runs an ingress of Funnel until a signal stops it.
     pub ingress: fn(&IngressArgs) -> anyhow::Result<()>,
+    /// Runs a recorder of SSH sessions until a signal stops it.
+    pub recorder: fn(&RecorderArgs) -> anyhow::Result<()>,
+    /// Runs an agent for connection logs until a signal stops it.
+    pub agent: fn(&AgentArgs) -> anyhow::Result<()>,
 }
 
 /// Runs one command and returns the exit code. `argv` includes the name under which the program
@@ -122,6 +128,8 @@ fn execute(command: Command, call: Invocation<'_, '_>, hooks: &Hooks) -> anyhow:
         }
         Command::Demo(args) => (hooks.demo)(args, environment),
         Command::Ingress(args) => (hooks.ingress)(&args),
+        Command::Recorder(args) => (hooks.recorder)(&args),
+        Command::Agent(args) => (hooks.agent)(&args),
         Command::Configtest(args) => {
             config::test(&with_flag(Config::load(environment, config)?, args), call.out)
         }

@@ -8,10 +8,21 @@ use super::dry_run;
 const HEADING: &str = "Global options";
 
 /// Commands that read no configuration file. In all lists, a group stands for its commands.
-const WITHOUT_CONFIG: &[&str] = &["completion", "demo", "generate", "ingress", "stun"];
+const WITHOUT_CONFIG: &[&str] =
+    &["agent", "completion", "demo", "generate", "ingress", "recorder", "stun"];
 /// Commands whose result has only one format.
-const WITHOUT_OUTPUT: &[&str] =
-    &["audit export", "completion", "demo", "ingress", "policy get", "serve", "stun"];
+const WITHOUT_OUTPUT: &[&str] = &[
+    "agent",
+    "audit export",
+    "completion",
+    "demo",
+    "ingress",
+    "policy get",
+    "recorder",
+    "serve",
+    "sessions play",
+    "stun",
+];
 /// Commands that ask a question, beside those that change a tailnet.
 const ASKING: &[&str] = &[
     "backup create",
@@ -42,6 +53,7 @@ const WITH_TABLES: &[&str] = &[
     "cluster conflicts",
     "cluster reset-time",
     "cluster status",
+    "connections status",
     "credentials revoke",
     "credentials show",
     "dns get",

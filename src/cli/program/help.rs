@@ -16,11 +16,13 @@ const TEST_TOOLS: [&str; 2] = ["mockoidc", "debug create-node"];
 
 /// Commands that only `help --all` lists. They keep their help, man pages and completion.
 const LESS_COMMON: &[&str] = &[
+    "agent",
     "api",
     "certificate",
     "completion",
     "config",
     "configtest",
+    "connections",
     "credentials",
     "debug",
     "demo",
@@ -32,7 +34,9 @@ const LESS_COMMON: &[&str] = &[
     "ingress",
     "logout",
     "oauth-clients",
+    "recorder",
     "reservations",
+    "sessions",
     "stun",
     "switch",
     "version",
@@ -51,7 +55,7 @@ Most resources have the subcommands list, show, create and delete. Other common 
 
 Names follow the subcommand, as in `nodes delete laptop phone`. Times look like 30d or 2027-01-31.
 Add --dry-run to preview a change to a tailnet, and --tailnet NAME to select another tailnet.
-Run `hydrascale help --all` for more commands, such as api, switch, logout and oauth-clients.
+Run `hydrascale help --all` for more commands, such as sessions, connections, api and switch.
 ";
 
 /// Titles of the groups of commands, each with its commands.
@@ -85,7 +89,10 @@ pub const GROUPS: [(&str, &[&str]); 6] = [
             "credentials",
         ],
     ),
-    ("Monitoring", &["status", "audit", "webhooks", "health", "doctor", "debug"]),
+    (
+        "Monitoring",
+        &["status", "audit", "connections", "sessions", "webhooks", "health", "doctor", "debug"],
+    ),
     (
         "Cluster",
         &[
@@ -99,7 +106,7 @@ pub const GROUPS: [(&str, &[&str]); 6] = [
             "configtest",
         ],
     ),
-    ("Servers", &["setup", "serve", "ingress", "stun", "demo"]),
+    ("Servers", &["setup", "serve", "ingress", "recorder", "agent", "stun", "demo"]),
     (
         "Login and tools",
         &["login", "switch", "logout", "whoami", "api", "generate", "completion", "version"],

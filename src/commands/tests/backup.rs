@@ -159,7 +159,7 @@ fn call_at(dir: &Path, words: &[&str], is_terminal: bool) -> (u8, String, String
     let mut out = Vec::new();
     let mut err = Vec::new();
     let mut input: &[u8] = b"";
-    let hooks = Hooks { serve: |_| Ok(()), demo: |_, _| Ok(()), ingress: |_| Ok(()) };
+    let hooks = Hooks { serve: |_| Ok(()), demo: |_, _| Ok(()), ..super::hooks() };
     let mut output = Output::new(&mut out, &mut err, &mut input, is_terminal);
     let code = run(&argv, &Environment::default(), &hooks, &mut output);
     let text = |bytes| String::from_utf8(bytes).unwrap();
