@@ -4,7 +4,7 @@
 use std::error::Error;
 use std::fs;
 
-const PACKAGES: [&str; 5] = ["c2n", "history", "introduction", "raft", "relay"];
+const PACKAGES: [&str; 6] = ["archive", "c2n", "history", "introduction", "raft", "relay"];
 
 fn main() -> Result<(), Box<dyn Error>> {
     let mut files = Vec::new();

@@ -333,6 +333,15 @@ impl Replica {
         send_messages(&self.inner.core.pool, to, messages).await
     }
 
+    /// Returns the [`MessageHandler::answer`] of `to`. Each message can have up to 7 MiB. The caller
+    /// limits the time.
+    ///
+    /// # Errors
+    /// The connection fails, or the receiver takes no questions.
+    pub async fn ask(&self, to: ReplicaId, question: Bytes) -> Result<Bytes, SendMessagesError> {
+        crate::replication::messages::ask(&self.inner.core.pool, to, question).await
+    }
+
     /// Sets the receiver of the application messages that other replicas send with
     /// [`Self::send_messages`]. Returns false if a receiver is already set; the first one stays.
     pub fn set_message_handler(&self, handler: Arc<dyn MessageHandler>) -> bool {

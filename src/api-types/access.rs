@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 
 use crate::Method::{Delete, Get, Post, Put};
 use crate::Permission::{Read, ReadOwn, Write, WriteOwn};
-use crate::parameter::Kind::{Id, Text};
+use crate::parameter::Kind::{DateTime, Id, Text};
 use crate::parameter::{Parameter, path, query};
 use crate::schema::Time;
 use crate::{Empty, Endpoint, IdText, NoBody};
@@ -32,7 +32,13 @@ pub(crate) const REPORT_FILTERS: [Parameter; 4] = [
 pub const GET_ACCESS_REPORT: Endpoint<NoBody, ReportResponse> =
     Endpoint::v1(Get, "/access/report", Read(Policy), "access.report")
         .openapi("getAccessReport", "List the people and tagged nodes that have access")
-        .parameters(&REPORT_FILTERS)
+        .parameters(&[
+            REPORT_FILTERS[0],
+            REPORT_FILTERS[1],
+            REPORT_FILTERS[2],
+            REPORT_FILTERS[3],
+            query("unusedSince", DateTime, "Only access that is known to be unused since then."),
+        ])
         .expensive();
 
 pub const LIST_REQUESTABLE_GROUPS: Endpoint<NoBody, RequestableGroups> =

@@ -11,6 +11,7 @@
 pub mod access;
 pub mod access_history;
 pub mod apikeys;
+pub mod archive;
 pub mod audit;
 pub mod certificate;
 pub mod cluster;

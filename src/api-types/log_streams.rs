@@ -1,4 +1,4 @@
-//! Streams of the audit log to other systems.
+//! Streams of the audit log, of connections and of sessions to other systems.
 
 use hydrascale_state::rights::Area::Audit;
 use hydrascale_types::Timestamp;
@@ -16,12 +16,12 @@ const NAME: Parameter = path("name", Text, "Name of the stream.");
 
 pub const LIST_LOG_STREAMS: Endpoint<NoBody, LogStreams> =
     Endpoint::v1(Get, "/log-stream", Read(Audit), "log_stream.list")
-        .openapi("listLogStreams", "List the streams of the audit log");
+        .openapi("listLogStreams", "List the log streams");
 
 pub const CREATE_LOG_STREAM: Endpoint<NewLogStream, LogStreamJson> =
     Endpoint::v1(Post, "/log-stream", Write(Audit), "log_stream.create")
         .sentence("created", "create %")
-        .openapi("createLogStream", "Test a receiver, and stream the audit log to it")
+        .openapi("createLogStream", "Test a receiver, and stream records to it")
         .validated_field("body.name")
         .calls_out();
 
@@ -76,6 +76,17 @@ impl LogFormat {
     }
 }
 
+/// What a stream carries. It cannot be changed later.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum LogRecords {
+    #[default]
+    Audit,
+    Connections,
+    /// Descriptions of recorded sessions, without their content.
+    Sessions,
+}
+
 /// Receiver of a stream. In an update, an absent field keeps its value, and an empty one clears it.
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
@@ -116,6 +127,7 @@ pub struct DestinationFields {
 pub struct NewLogStream {
     /// Lowercase letters, digits and hyphens.
     pub name: String,
+    pub records: LogRecords,
     pub destination: DestinationFields,
 }
 
@@ -129,6 +141,7 @@ pub struct LogStreams {
 #[schema(as = LogStream)]
 pub struct LogStreamJson {
     pub name: String,
+    pub records: LogRecords,
     /// Format and receiver, without secrets.
     pub summary: String,
     /// Without the secret. A caller who cannot change streams gets no path in the URL.
@@ -136,9 +149,10 @@ pub struct LogStreamJson {
     pub has_secret: bool,
     #[schema(value_type = Time)]
     pub created_at: Timestamp,
-    /// ID of the last record that is known to have arrived. It can be a few seconds behind.
+    /// ID of the last audit record that is known to have arrived. It can be a few seconds behind.
+    /// Empty for other records.
     pub last_record: String,
-    /// Time of the oldest record that has not arrived.
+    /// Time of the oldest audit record that has not arrived.
     #[schema(value_type = Option<Time>)]
     pub waiting_since: Option<Timestamp>,
     /// Reason why the receiver gets no records.

@@ -70,6 +70,12 @@ pub struct OwnNodes {
     /// Deleted nodes that an administrator can still restore, unless you delete them too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub deleted: Vec<OwnDeletedNode>,
+    /// True if servers and routers may report your connections to them.
+    #[serde(default)]
+    pub logs_connections: bool,
+    /// True if exit nodes may also report where you connect on the internet.
+    #[serde(default)]
+    pub logs_internet_destinations: bool,
 }
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]

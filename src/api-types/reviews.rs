@@ -1,5 +1,6 @@
 //! Access reviews.
 
+use hydrascale_policy::explain::Usage;
 use hydrascale_state::rights::Area::{Audit, Policy};
 use hydrascale_types::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -9,7 +10,7 @@ use crate::Method::{Delete, Get, Patch, Post};
 use crate::Permission::{ReadOwn, Write, WriteOwn};
 use crate::parameter::Kind::Id;
 use crate::parameter::{Parameter, path};
-use crate::schema::Time;
+use crate::schema::{AccessUsage, Time};
 use crate::{Empty, Endpoint, IdText, NoBody};
 
 const ID: Parameter = path("reviewId", Id, "");
@@ -212,6 +213,10 @@ pub struct ReviewItemJson {
     pub gone_at: Option<Timestamp>,
     /// Present while the decision is `remove` and the access exists.
     pub removal: Option<OpenRemoval>,
+    /// Present while the review is open and connection logs are on, except for a role.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<AccessUsage>)]
+    pub usage: Option<Usage>,
 }
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]

@@ -394,6 +394,18 @@ pub(crate) struct AccessReportRow {
     approvers: Vec<String>,
     /// End of temporary access.
     until: Option<Time>,
+    /// Absent unless connection logs are on, the caller can read them, and the report is of the present.
+    usage: Option<AccessUsage>,
+}
+
+/// Use of some access. If both times are null, nothing is known.
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
+pub(crate) struct AccessUsage {
+    /// Last use that an agent has seen.
+    last_used: Option<Time>,
+    /// Time since which the access is certain to be unused; null if a use could have been missed.
+    unused_since: Option<Time>,
 }
 
 #[derive(ToSchema)]

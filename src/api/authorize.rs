@@ -72,7 +72,7 @@ pub(super) async fn run(
 
 /// Records a request whose effect is not a command, and refuses it unless the record is durable. The
 /// local socket can repair the cluster even then, but gets no data.
-async fn record_request(
+pub(super) async fn record_request(
     api: &ApiState,
     caller: &Caller,
     route: &Route,

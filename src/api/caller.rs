@@ -143,8 +143,8 @@ impl Caller {
         state.rank_of_caller(self.credential.as_ref())
     }
 
-    pub(super) const fn rights(&self) -> Rights {
-        self.authority.rights
+    pub(super) fn rights(&self) -> Rights {
+        self.authority.rights.with(Rights::of_sign_in(&self.authority, self.user.as_deref()))
     }
 
     /// Returns the rights that the caller has in another state; `None` if its credential does not
@@ -217,6 +217,10 @@ impl Caller {
             }
             Some(user) if !user.is_confirmed() => {
                 "your session at the identity provider has ended; log in again (`hydrascale login`)"
+                    .to_owned()
+            }
+            Some(_) if needed == Rights::read(Area::Recordings) => {
+                "only the sign-in of an owner or an auditor has it, or a key with that scope"
                     .to_owned()
             }
             Some(_) if !Rights::ALL.covers(needed) => {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use axum::http::Extensions;
 use futures::future::BoxFuture;
+use hydrascale_archive::Archive;
 use hydrascale_cluster::{AuditEvent, Cluster};
 use hydrascale_config::{OidcConfig, PolicyMode};
 use hydrascale_delivery::{Downloader, WebhookOptions};
@@ -46,6 +47,8 @@ pub struct ApiState {
     pub policy_mode: Reloadable<PolicyMode>,
     /// Settings for webhooks.
     pub webhooks: WebhookOptions,
+    /// Connection logs and recorded sessions of all tailnets.
+    pub archive: Archive,
     /// Identity providers.
     pub oidc: Reloadable<OidcConfig>,
     /// Public URL of the cluster, for links.
@@ -76,6 +79,7 @@ impl ApiState {
             clock: Clock::new(cluster.clock()),
             policy_mode,
             webhooks: webhooks.clone(),
+            archive: Archive::in_memory(Arc::clone(&webhooks.noise_key)),
             oidc: Reloadable::default(),
             server_url: Arc::default(),
             limits: Arc::default(),
@@ -88,6 +92,11 @@ impl ApiState {
             inventory: Arc::default(),
             additional: None,
         }
+    }
+
+    /// Replaces the empty archive in memory.
+    pub fn with_archive(self, archive: Archive) -> Self {
+        Self { archive, ..self }
     }
 
     /// Adds the settings of single sign-on.

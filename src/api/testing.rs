@@ -210,7 +210,7 @@ impl TestTailnet {
         let destination = LogDestination { format: "json".to_owned(), ..Default::default() };
         let encrypted = self.webhooks.encrypt_destination(&self.cluster.state(), &destination);
         let (name, encrypted_destination) = (name.to_owned(), encrypted.unwrap());
-        self.propose(PutLogStream { name, encrypted_destination, summary: String::new() }).await;
+        self.propose(PutLogStream { name, encrypted_destination, ..Default::default() }).await;
     }
 
     /// Stores an API key and returns its text.

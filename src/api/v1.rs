@@ -3,6 +3,7 @@
 pub(crate) mod access;
 mod actor;
 pub(crate) mod apikeys;
+pub(crate) mod archive;
 mod attributes;
 pub(crate) mod audit;
 pub(crate) mod c2n;

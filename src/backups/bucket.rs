@@ -48,13 +48,17 @@ impl Bucket {
 
     pub(crate) fn with_store(url: &str, store: Store) -> Result<Self, Error> {
         let (_, prefix) = BucketConfig::split_url(url).ok_or(Error::Url)?;
-        Ok(Self {
+        Ok(Self::with_parts(url, Path::parse(prefix).map_err(|_| Error::Url)?, store))
+    }
+
+    pub(crate) fn with_parts(url: &str, prefix: Path, store: Store) -> Self {
+        Self {
             url: url.trim_end_matches('/').to_owned(),
-            prefix: Path::parse(prefix).map_err(|_| Error::Url)?,
+            prefix,
             content: Content::Backups,
             forms: Arc::default(),
             current: Arc::new(Mutex::new((0, store))),
-        })
+        }
     }
 
     pub(crate) async fn list(&self) -> Result<Listing, Error> {
@@ -90,10 +94,14 @@ impl Bucket {
         Ok(())
     }
 
-    /// Uses only the current form: a listing has preceded, and a lock is no reason to try others.
     pub(crate) async fn delete(&self, name: &Name) -> Result<(), Error> {
+        self.delete_path(&self.path(name)).await
+    }
+
+    /// Uses only the current form: a listing has preceded, and a lock is no reason to try others.
+    pub(crate) async fn delete_path(&self, path: &Path) -> Result<(), Error> {
         let (_, store) = self.current.lock().clone();
-        match store.delete(&self.path(name)).await.map_err(|error| mark_missing(error.into())) {
+        match store.delete(path).await.map_err(|error| mark_missing(error.into())) {
             Err(Error::NotFound) => Ok(()),
             deleted => deleted,
         }
@@ -153,7 +161,7 @@ impl From<object_store::Error> for Error {
 }
 
 /// A request in the wrong form can also get `NoSuchKey`, so this comes after the other forms.
-fn mark_missing(error: Error) -> Error {
+pub(crate) fn mark_missing(error: Error) -> Error {
     let is_missing =
         matches!(&error, Error::Bucket(failure) if failure.code() == Some("NoSuchKey"));
     if is_missing { Error::NotFound } else { error }

@@ -37,8 +37,8 @@ pub enum Error {
     /// A request to the bucket failed.
     #[error(transparent)]
     Bucket(Failure),
-    /// An object with audit records exceeds the limit.
-    #[error("it is larger than any object that a stream writes")]
+    /// An object of a stream or of the archive exceeds the limit.
+    #[error("it is larger than any object that a replica writes")]
     TooLarge,
     /// The storage hangs.
     #[error("the storage does not respond")]

@@ -2,6 +2,7 @@
 //!
 //! [`hydrascale_cluster::backup`] interprets the content of a backup.
 
+mod archive_bucket;
 mod audit_objects;
 mod bucket;
 mod catalog;
@@ -21,6 +22,7 @@ mod transport;
 mod variables;
 mod writer;
 
+pub use self::archive_bucket::{ARCHIVE_SUFFIX, ArchiveBucket};
 pub use self::audit_objects::AuditObjects;
 pub use self::error::Error;
 pub use self::failure::Failure;

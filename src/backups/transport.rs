@@ -16,11 +16,12 @@ use hydrascale_net::http_client;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
+use object_store::path::Path;
 use object_store::{ClientConfigKey, ClientOptions};
 use tokio::time::timeout;
 
 use crate::failure::innermost;
-use crate::{Failure, Name, audit_objects};
+use crate::{ARCHIVE_SUFFIX, Failure, Name, audit_objects};
 
 /// Time limit of an upload or download: it must end before the next backup is due.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(240);
@@ -35,7 +36,7 @@ const MESSAGE_BYTES_MAX: usize = 64 << 10;
 const LISTING_BYTES_MAX: usize = 16 << 20;
 /// Size that a page counts at least, which limits a listing to 256 pages.
 const PAGE_BYTES_MIN: usize = LISTING_BYTES_MAX / 256;
-/// Size limit of a listing of the audit log: about three million objects.
+/// Size limit of a listing of the audit log or the archive: about three million objects.
 const AUDIT_LISTING_BYTES_MAX: usize = 1 << 30;
 
 /// The objects that a client lists and downloads.
@@ -43,6 +44,7 @@ const AUDIT_LISTING_BYTES_MAX: usize = 1 << 30;
 pub(crate) enum Content {
     Backups,
     AuditLog,
+    Archive,
 }
 
 impl Content {
@@ -50,6 +52,7 @@ impl Content {
         match self {
             Self::Backups => path.ends_with(".backup.age"),
             Self::AuditLog => audit_objects::is_key(path),
+            Self::Archive => path.ends_with(ARCHIVE_SUFFIX),
         }
     }
 
@@ -57,13 +60,14 @@ impl Content {
         match self {
             Self::Backups => key.rsplit('/').next().and_then(Name::parse).is_some(),
             Self::AuditLog => audit_objects::is_key(key),
+            Self::Archive => key.ends_with(ARCHIVE_SUFFIX) && Path::parse(key).is_ok(),
         }
     }
 
     const fn listing_bytes_max(self) -> usize {
         match self {
             Self::Backups => LISTING_BYTES_MAX,
-            Self::AuditLog => AUDIT_LISTING_BYTES_MAX,
+            Self::AuditLog | Self::Archive => AUDIT_LISTING_BYTES_MAX,
         }
     }
 }

@@ -59,6 +59,14 @@ impl Cluster {
         self.record(self.ranked_entry(event, rank, None)).await
     }
 
+    /// Records something that has happened outside the log.
+    ///
+    /// # Errors
+    /// The record is not known to be in the log.
+    pub async fn audit_fact(&self, event: &AuditEvent) -> Result<(), ProposeError> {
+        self.record(event.entry(self.replica_id(), None)).await
+    }
+
     async fn record(&self, entry: pb::AuditEntry) -> Result<(), ProposeError> {
         self.propose(Op::RecordAudit(pb::RecordAudit { entries: vec![entry] })).await.map(drop)
     }

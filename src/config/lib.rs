@@ -51,6 +51,7 @@ pub use self::ports::OpenPort;
 use self::reader::{Reader, Remarks};
 pub use self::retention::Retention;
 pub use self::sections::acme::AcmeConfig;
+pub use self::sections::archive::ArchiveConfig;
 pub use self::sections::audit::{AuditConfig, AuditRetention, SyslogAddress};
 pub use self::sections::backup::{BackupConfig, BucketConfig};
 pub use self::sections::bootstrap::BootstrapConfig;
@@ -113,6 +114,8 @@ pub struct Config {
     pub derp_sources: DerpSourcesConfig,
     /// Settings of this replica as a cluster member.
     pub cluster: ClusterConfig,
+    /// Place and size of the archive.
+    pub archive: ArchiveConfig,
     /// Automatic backups by this replica; absent = none.
     pub backup: Option<BackupConfig>,
     /// Identity providers.
@@ -225,6 +228,7 @@ impl Config {
         };
         let derp = DerpConfig::read(&mut reader, &around);
         let derp_sources = DerpSourcesConfig::read(&mut reader, &server_url);
+        let archive = ArchiveConfig::read(&mut reader);
         let backup = BackupConfig::read(&mut reader);
         let oidc = OidcConfig::read(&mut reader);
         tailnet.adapt_to(&oidc, &mut reader);
@@ -257,6 +261,7 @@ impl Config {
             derp,
             derp_sources,
             cluster,
+            archive,
             backup,
             oidc,
             policy,

@@ -1,6 +1,7 @@
 //! Sections of the configuration file, each with its type and its reader.
 
 pub(crate) mod acme;
+pub(crate) mod archive;
 pub(crate) mod audit;
 pub(crate) mod backup;
 pub(crate) mod bootstrap;

@@ -148,6 +148,7 @@ impl Config {
             ("derp.urls", json!(origins)),
             ("derp.paths", json!(paths.len())),
             ("derp.update_frequency", json!(self.derp_sources.update_interval)),
+            ("archive.url", json!(self.archive.url)),
             ("audit.max_age", json!(self.audit.retention.age_max)),
             ("audit.max_size_mib", json!(self.audit.retention.bytes_max)),
             ("policy.mode", json!(self.policy.mode)),

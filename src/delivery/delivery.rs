@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use hydrascale_archive::Archive;
 use hydrascale_cluster::{Alarm, Cluster};
 use hydrascale_net::clock::Clock;
 use hydrascale_net::reloadable::Reloadable;
@@ -30,10 +31,11 @@ const ALARM_INTERVAL: Duration = Duration::from_secs(10);
 const WEBHOOK_ALARM: &str = "webhook ";
 const STREAM_ALARM: &str = "log stream ";
 
-/// Sender of events and audit records. It acts only while this replica leads.
+/// Sender of events and records. It acts only while this replica leads.
 pub struct Delivery {
     pub(super) cluster: Cluster,
     pub(super) options: WebhookOptions,
+    pub(super) archive: Archive,
     pub(super) names: Names,
     pub(super) clock: Clock,
     pub(super) transport: Arc<dyn Transport>,
@@ -45,6 +47,7 @@ impl Delivery {
     pub fn new(
         cluster: Cluster,
         options: WebhookOptions,
+        archive: Archive,
         server_url: String,
         base_domain: Reloadable<String>,
         clock: Clock,
@@ -53,6 +56,7 @@ impl Delivery {
             cluster,
             transport: Arc::new(Http::new(options.destinations.clone())),
             options,
+            archive,
             names: Names { server_url, base_domain },
             clock,
             metrics: WebhookMetrics::default(),

@@ -1,6 +1,7 @@
-//! Audit records, and notices about missing ones, in the form that every receiver gets.
+//! Records, and notices about missing ones, in the form that every receiver gets.
 
 use hydrascale_api_types::audit::{AuditRecord, AuditResult};
+use hydrascale_archive::QueuedRecord;
 use hydrascale_state::State;
 use hydrascale_types::Timestamp;
 use serde_json::json;
@@ -15,9 +16,9 @@ const NOTICE: u8 = 5;
 /// Record or notice.
 #[derive(Clone, Debug)]
 pub(super) struct Message {
-    /// `audit`, or the kind of a notice.
+    /// `audit`, `connection`, `session`, or the kind of a notice.
     pub(super) kind: &'static str,
-    /// Position of a feed that has sent the message.
+    /// Position of a feed that has sent the message; the time, unless it is of the audit log.
     pub(super) id: u64,
     /// Text that only repetitions of this message have; the hash of a record.
     pub(super) key: String,
@@ -37,6 +38,11 @@ impl Message {
             json: serde_json::to_string(&record).unwrap_or_default(),
             key: record.hash,
         }
+    }
+
+    pub(super) fn of_queued(QueuedRecord { kind, id: key, time, json }: QueuedRecord) -> Self {
+        let id = time.unix_ms().unsigned_abs();
+        Self { kind, id, key, time, is_warning: kind == "gap", json: json.to_string() }
     }
 
     /// Returns the notice that checks a receiver.
@@ -92,6 +98,11 @@ pub(super) fn read(state: &State, position: u64, start_id: u64, count_max: usize
         let gap = Message::gap(std::mem::replace(&mut last, row.id).max(start_id), &record);
         gap.into_iter().chain([Message::of_record(row.id, record)])
     });
+    batch(all, count_max)
+}
+
+/// Returns as many messages as fit into a request.
+pub(super) fn batch(all: impl Iterator<Item = Message>, count_max: usize) -> Vec<Message> {
     let mut bytes = 0;
     let fits = |message: &Message| {
         let is_first = bytes == 0;

@@ -1,5 +1,6 @@
-//! Feed of a log stream: the audit records behind a replicated cursor.
+//! Feed of a log stream: the audit records behind a replicated cursor, or a queue in the archive.
 
+mod backlog;
 mod bucket;
 mod formats;
 mod receiver;
@@ -10,11 +11,12 @@ use std::time::Duration;
 
 use hydrascale_cluster::Alarm;
 use hydrascale_findings::FindingCode;
-use hydrascale_proto::state::v1::{AdvanceLogStream, LogStreamRow};
+use hydrascale_proto::state::v1::{AdvanceLogStream, LogStreamRow, StreamRecords};
 use hydrascale_state::{Entity, State};
 use hydrascale_types::Timestamp;
 use tokio::time::{Instant, sleep};
 
+use self::backlog::Backlog;
 pub use self::receiver::{InvalidField, Receiver};
 use super::delivery::{Delivery, POLL_INTERVAL, failure_of};
 use super::feed::{Failure, Feed, Size, Streak};
@@ -24,6 +26,8 @@ use super::message::{self, Message};
 const BATCH_MAX: usize = 1000;
 /// Interval at which a moving cursor is stored. A new leader repeats the records since then.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(2);
+/// Interval at which an empty queue is listed, which a bucket charges for.
+const QUEUE_INTERVAL: Duration = Duration::from_secs(5);
 /// Number of earlier records that are sent again to find out whether a receiver refuses all records.
 /// After this many rejections in a row, a stream stalls.
 const WITNESSES_MAX: usize = 3;
@@ -38,6 +42,8 @@ pub(super) struct StreamFeed<'a> {
     /// ID of the last record that has arrived.
     position: u64,
     committed_at: Instant,
+    /// Present unless the stream carries the audit log.
+    backlog: Option<Backlog>,
 }
 
 pub(super) struct Records {
@@ -49,7 +55,9 @@ pub(super) struct Records {
 impl<'a> StreamFeed<'a> {
     pub(super) fn new(delivery: &'a Delivery, name: String) -> Self {
         let committed_at = Instant::now();
-        Self { delivery, name, row: None, receiver: None, position: 0, committed_at }
+        let records = delivery.cluster.state().log_stream(&name).map(LogStreamRow::records);
+        let backlog = (records != Some(StreamRecords::Audit)).then(Backlog::default);
+        Self { delivery, name, row: None, receiver: None, position: 0, committed_at, backlog }
     }
 
     fn entity(&self) -> Entity {
@@ -87,6 +95,39 @@ impl<'a> StreamFeed<'a> {
         })
     }
 
+    /// Waits for the next messages in the queue; `None` if nothing is left to do.
+    async fn next_queued(&mut self, count_max: usize) -> Option<Vec<Message>> {
+        let Delivery { cluster, archive, clock, .. } = self.delivery;
+        loop {
+            let state = self.delivery.confirmed_state(&self.entity()).await?;
+            self.follow(&state)?;
+            let period = self.receiver.as_ref().map_or(Duration::ZERO, Receiver::period);
+            let (row, backlog) = self.row.as_ref().zip(self.backlog.as_mut())?;
+            let read = async {
+                let own = archive.open(state, &cluster.running_time(), clock.now())?;
+                backlog.next(&own.queue(row), count_max, period, clock.now()).await
+            };
+            match Box::pin(read).await {
+                Ok(messages) if !messages.is_empty() => return Some(messages),
+                Ok(_) => self.delivery.set_alarm(&self.entity(), None).await,
+                Err(error) => {
+                    tracing::warn!(stream = self.name, %error, "cannot read the queue of a log stream");
+                    let alarm =
+                        Alarm::new(FindingCode::LogStreamStalled, "the archive cannot be read");
+                    self.delivery.set_alarm(&self.entity(), Some(alarm)).await;
+                }
+            }
+            sleep(QUEUE_INTERVAL).await;
+        }
+    }
+
+    async fn next_audited(&mut self, count_max: usize) -> Option<Vec<Message>> {
+        self.wait_for_records().await?;
+        let state = self.delivery.confirmed_state(&self.entity()).await?;
+        let start_id = self.follow(&state)?;
+        Some(message::read(&state, self.position, start_id, count_max))
+    }
+
     /// Waits until records are due, and stores the cursor meanwhile; `None` if nothing is left to do.
     async fn wait_for_records(&mut self) -> Option<()> {
         let cluster = &self.delivery.cluster;
@@ -116,11 +157,11 @@ impl Feed for StreamFeed<'_> {
     type Batch = Records;
 
     async fn next(&mut self, size: Size) -> Option<(Records, usize)> {
-        self.wait_for_records().await?;
-        let state = self.delivery.confirmed_state(&self.entity()).await?;
-        let start_id = self.follow(&state)?;
-        let messages =
-            message::read(&state, self.position, start_id, size.items_max.min(BATCH_MAX));
+        let count_max = size.items_max.min(BATCH_MAX);
+        let messages = match self.backlog {
+            Some(_) => self.next_queued(count_max).await?,
+            None => self.next_audited(count_max).await?,
+        };
         let count = messages.len();
         (count > 0).then_some((Records { messages, is_refused: size.is_brief }, count))
     }
@@ -159,7 +200,10 @@ impl Feed for StreamFeed<'_> {
     }
 
     async fn advance(&mut self, Records { messages, .. }: Records) {
-        self.position = messages.last().map_or(self.position, |last| last.id);
+        match &mut self.backlog {
+            Some(backlog) => backlog.advance(messages.len()),
+            None => self.position = messages.last().map_or(self.position, |last| last.id),
+        }
         self.delivery.set_alarm(&self.entity(), None).await;
     }
 
@@ -178,8 +222,9 @@ impl Feed for StreamFeed<'_> {
     }
 }
 
-/// Returns the time of the oldest record that a stream is not known to have delivered.
+/// Returns the time of the oldest audit record that a stream is not known to have delivered.
 pub fn waiting_since(state: &State, name: &str) -> Option<Timestamp> {
+    state.log_stream(name).filter(|row| row.records() == StreamRecords::Audit)?;
     let oldest = state.audit_log().after(state.log_cursor(name)).next();
     oldest.map(|record| Timestamp::from_unix_ms(record.at_ms))
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::Router;
 use hydrascale_api::ApiState;
 use hydrascale_api::grpc::GrpcMetrics;
+use hydrascale_archive::Archive;
 use hydrascale_cluster::Cluster;
 use hydrascale_config::Config;
 use hydrascale_control::{ControlMetrics, ControlOptions, Transport, session_router};
@@ -58,6 +59,7 @@ impl ClientServices {
         acceptors: &Acceptors,
         names: Arc<ResolvedNames>,
         keyring: Keyring,
+        archive: Archive,
         tasks: &mut JoinSet<()>,
     ) -> Result<Self, ServeError> {
         let runtimes = Runtimes::start().map_err(ServeError::Threads)?;
@@ -67,6 +69,7 @@ impl ClientServices {
         let config = in_effect.get().of_tailnet(&cluster.state());
         let shared = Arc::new(Shared {
             config: in_effect,
+            archive,
             has_console: reloader.select(|config| config.has_console),
             control_options: ControlOptions {
                 noise_key,

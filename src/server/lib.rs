@@ -4,6 +4,7 @@
 mod acme;
 mod additional;
 mod alternatives;
+mod archive;
 mod backups;
 mod balancer;
 mod boot;

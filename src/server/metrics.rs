@@ -17,6 +17,7 @@ use hydrascale_acme::AcmeMetrics;
 use hydrascale_acme::dns_challenge::DnsMetrics;
 use hydrascale_api::grpc::GrpcMetrics;
 use hydrascale_api::{ApiLimits, cluster_report};
+use hydrascale_archive::ArchiveMetrics;
 use hydrascale_backups::BackupMetrics;
 use hydrascale_cluster::Cluster;
 use hydrascale_connections::ConnectionLimiter;
@@ -76,6 +77,8 @@ pub(super) struct MetricsSources {
     pub(super) control: ControlMetrics,
     /// Challenges for certificates of nodes, if these are on.
     pub(super) dns: Option<DnsMetrics>,
+    /// Connection logs and recorded sessions.
+    pub(super) archive: ArchiveMetrics,
     /// Scheduled backups.
     pub(super) backups: BackupMetrics,
     /// Connections of the client port and of the relay.
@@ -129,6 +132,7 @@ fn component_registry(sources: &MetricsSources) -> Registry {
     sources.streams.c2n().metrics().register(&mut own);
     sources.derp_sources.register(&mut own);
     sources.acme.register(&mut own);
+    sources.archive.register(&mut own);
     sources.backups.register(&mut own);
     own
 }

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use axum::Router;
 use hydrascale_acme::dns_challenge::{DnsMetrics, FunnelNames};
 use hydrascale_api::ApiState;
+use hydrascale_archive::{Archive, Intake};
 use hydrascale_cluster::{Cluster, run_jobs, spawn_route_approval};
 use hydrascale_config::{Config, OidcConfig, PolicyMode, ProbeConfig, ServiceConfig};
 use hydrascale_console::Console;
@@ -29,6 +30,7 @@ use crate::metrics::http::HttpMetrics;
 pub(super) struct Shared {
     /// The configuration file, plus the stored identity provider.
     pub(super) config: Reloadable<Config>,
+    pub(super) archive: Archive,
     pub(super) has_console: Reloadable<bool>,
     /// Options to which each tailnet adds its URL, its domain and its certificates.
     pub(super) control_options: ControlOptions,
@@ -50,6 +52,7 @@ pub(super) struct TailnetServices {
     pub(super) control: Control,
     pub(super) sso: Arc<Sso>,
     funnel: FunnelNames,
+    intake: Arc<Intake>,
     pub(super) dns_metrics: DnsMetrics,
     pub(super) webhook_metrics: WebhookMetrics,
     url: String,
@@ -104,7 +107,10 @@ impl TailnetServices {
             ),
             noise_key: Arc::clone(&options.noise_key),
         };
-        let webhook_metrics = spawn_delivery(&cluster, webhooks.clone(), &options, tasks);
+        let webhook_metrics =
+            spawn_delivery(&cluster, webhooks.clone(), &shared.archive, &options, tasks);
+        let (intake, write_reports) = Intake::new(shared.archive.clone(), cluster.clone());
+        tasks.spawn(cluster.cpu().run(write_reports));
         spawn_probes(&cluster, reloader.select(|config| config.probes), &streams, tasks);
         spawn_route_approval(cluster.clone(), tasks);
         tasks.spawn(cluster.cpu().run(run_jobs(cluster.clone(), shared.config.clone())));
@@ -121,6 +127,7 @@ impl TailnetServices {
             streams,
             sso,
             funnel,
+            intake,
             webhook_metrics,
             webhooks,
             oidc,
@@ -156,6 +163,7 @@ impl TailnetServices {
         let Self { shared, cluster, url, .. } = self;
         let own_api =
             ApiState::remote(cluster, &self.streams, self.policy_mode.clone(), &self.webhooks)
+                .with_archive(shared.archive.clone())
                 .with_oidc(self.oidc.clone(), url);
         let (api, pages) = match &shared.first {
             None => (own_api, hydrascale_control::router(self.control.clone())),
@@ -175,6 +183,7 @@ impl TailnetServices {
         let mut other_routes = api
             .limit_responses(self.sso.extend(pages))
             .merge(console.router())
+            .merge(self.intake.router())
             .merge(api.limit_responses(scim));
         if cluster.is_first() {
             api_routes = own_threads::of_first(api_routes, cluster, &shared.client_runtime);
@@ -249,11 +258,13 @@ fn spawn_sso(
 fn spawn_delivery(
     cluster: &Cluster,
     webhooks: WebhookOptions,
+    archive: &Archive,
     options: &ControlOptions,
     tasks: &mut JoinSet<()>,
 ) -> WebhookMetrics {
     let ControlOptions { server_url, base_domain, clock, .. } = options.clone();
-    let delivery = Delivery::new(cluster.clone(), webhooks, server_url, base_domain, clock);
+    let delivery =
+        Delivery::new(cluster.clone(), webhooks, archive.clone(), server_url, base_domain, clock);
     let metrics = delivery.metrics().clone();
     tasks.spawn(cluster.cpu().run(cluster.unless_drill(delivery.run())));
     metrics

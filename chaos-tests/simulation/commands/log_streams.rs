@@ -1,6 +1,7 @@
-//! Streams of the audit log.
+//! Log streams.
 
 use hydrascale_proto::state::v1;
+use hydrascale_proto::state::v1::StreamRecords::{Audit, Connections, Sessions};
 
 use super::draw::{Draw, Drawn, Needs};
 
@@ -10,6 +11,7 @@ impl Draw<'_> {
             name: self.or_unknown(self.one_of(["siem", "archive"])),
             encrypted_destination: self.bytes(),
             summary: self.text(&["splunk at siem.example.com", "s3 bucket logs"]),
+            records: self.one_of([Audit, Audit, Connections, Sessions]).into(),
         })
     }
 

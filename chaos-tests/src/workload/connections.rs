@@ -146,6 +146,7 @@ async fn join(context: &Context, name: &str, user: u32, key: &str) -> Result<Arc
         user,
         scratch: context.scratch().to_owned(),
         host: None,
+        has_tun: false,
     };
     let daemon = Tailscaled::start(Program::Tailscale, &options).await?;
     daemon.up(&format!("--auth-key={key}")).await?;

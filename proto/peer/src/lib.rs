@@ -12,6 +12,14 @@
     reason = "generated code; the .proto files are the documentation"
 )]
 
+/// Objects of the archive, and requests for them between replicas.
+pub mod archive {
+    /// Version 1.
+    pub mod v1 {
+        include!(concat!(env!("OUT_DIR"), "/hydrascale.archive.v1.rs"));
+    }
+}
+
 /// Messages between replicas about requests to clients.
 pub mod c2n {
     /// Version 1.

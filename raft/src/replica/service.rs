@@ -324,6 +324,18 @@ impl Peer for PeerService {
         Ok(Response::new(pb::CarryReply {}))
     }
 
+    async fn ask(
+        &self,
+        request: Request<pb::ApplicationMessage>,
+    ) -> Result<Response<pb::ApplicationMessage>, Status> {
+        self.core.guard.admit(&request)?;
+        let handler = self.core.message_handler.get();
+        let answer = handler.and_then(|handler| handler.answer(request.into_inner().body));
+        let answer =
+            answer.ok_or_else(|| Status::unavailable("this replica takes no questions yet"))?;
+        Ok(Response::new(pb::ApplicationMessage { body: answer.await }))
+    }
+
     async fn identify(
         &self,
         request: Request<pb::IdentifyRequest>,

@@ -2,6 +2,7 @@
 //! the same authenticated replicas. This crate does not read their contents.
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::{Stream, StreamExt};
 use hydrascale_peer_proto::raft::v1::ApplicationMessage;
 
@@ -13,6 +14,11 @@ pub trait MessageHandler: Send + Sync + 'static {
     /// Called when `from` opens a stream. An earlier stream from the same replica may still be
     /// open.
     fn open(&self, from: ReplicaId) -> Box<dyn MessageSink>;
+
+    /// Answers [`crate::Replica::ask`]; `None` if this replica takes no questions.
+    fn answer(&self, _question: Bytes) -> Option<BoxFuture<'static, Bytes>> {
+        None
+    }
 
     /// Returns a number that is sent with each response to a probe, and so needs no message. Other
     /// replicas read it with [`crate::Replica::application_counter`].
@@ -55,4 +61,18 @@ pub(crate) async fn send_messages(
         Err(status) => Err(pool.classify_error(to.0, &status)),
     };
     ended.map_err(|error: CallError| SendMessagesError { to, reason: error.to_string() })
+}
+
+/// Sends a question on the connection for bulk data, where it delays neither the log nor a stream.
+pub(crate) async fn ask(
+    pool: &ConnectionPool,
+    to: ReplicaId,
+    body: Bytes,
+) -> Result<Bytes, SendMessagesError> {
+    let request = pool.request(to.0, ApplicationMessage { body });
+    let answer = match pool.client(to.0, ConnectionClass::Bulk).ask(request).await {
+        Ok(response) => pool.answer(to.0, response).map(|message| message.body),
+        Err(status) => Err(pool.classify_error(to.0, &status)),
+    };
+    answer.map_err(|error| SendMessagesError { to, reason: error.to_string() })
 }

@@ -1,4 +1,5 @@
-//! Log streaming. These routes manage the stream named [`STREAM_NAME`].
+//! Log streaming. These routes manage the stream named `default` for the log type `configuration`,
+//! and the stream of connections named `network`.
 
 use hydrascale_state::rights::Area::Audit;
 use serde::{Deserialize, Serialize};
@@ -8,35 +9,36 @@ use super::TAILNET;
 use crate::Method::{Delete, Get, Put};
 use crate::Permission::{Read, Write};
 use crate::log_streams::LogFormat;
+use crate::parameter::Kind::OneOf;
+use crate::parameter::{Parameter, path};
 use crate::{Empty, Endpoint, NoBody};
 
-pub const STREAM_NAME: &str = "default";
+const LOG_TYPE: Parameter = path("logType", OneOf(&["configuration", "network"]), "");
+const PATH: &str = "/tailnet/{tailnet}/logging/{type}/stream";
 
-const PATH: &str = "/tailnet/{tailnet}/logging/configuration/stream";
-
-pub const GET_LOG_STREAMING: Endpoint<NoBody, LogStreaming, 1> =
+pub const GET_LOG_STREAMING: Endpoint<NoBody, LogStreaming, 2> =
     Endpoint::v2(Get, PATH, Read(Audit), "log_stream.get")
-        .openapi("getLogStreamingConfiguration", "Show the stream named default")
-        .parameters(&[TAILNET]);
+        .openapi("getLogStreamingConfiguration", "Show the stream of a log type")
+        .parameters(&[TAILNET, LOG_TYPE]);
 
-pub const SET_LOG_STREAMING: Endpoint<LogStreaming, Empty, 1> =
+pub const SET_LOG_STREAMING: Endpoint<LogStreaming, Empty, 2> =
     Endpoint::v2(Put, PATH, Write(Audit), "log_stream.set")
         .sentence("set", "set up %")
-        .openapi("setLogStreamingConfiguration", "Create or replace the stream named default")
-        .parameters(&[TAILNET])
+        .openapi("setLogStreamingConfiguration", "Create or replace the stream of a log type")
+        .parameters(&[TAILNET, LOG_TYPE])
         .calls_out();
 
-pub const DISABLE_LOG_STREAMING: Endpoint<NoBody, Empty, 1> =
+pub const DISABLE_LOG_STREAMING: Endpoint<NoBody, Empty, 2> =
     Endpoint::v2(Delete, PATH, Write(Audit), "log_stream.delete")
-        .openapi("disableLogStreaming", "Delete the stream named default")
-        .parameters(&[TAILNET]);
+        .openapi("disableLogStreaming", "Delete the stream of a log type")
+        .parameters(&[TAILNET, LOG_TYPE]);
 
 /// A response has neither `token` nor `s3SecretAccessKey`.
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase", default)]
 #[schema(as = LogstreamEndpointConfiguration)]
 pub struct LogStreaming {
-    /// Always `configuration`.
+    /// As in the path.
     pub log_type: String,
     pub destination_type: Option<LogFormat>,
     #[serde(skip_serializing_if = "String::is_empty")]

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use hydrascale_api_types::cluster::{
     ClusterConflicts, ClusterHistory, ClusterReport, UpgradeStatus,
 };
+use hydrascale_archive::TailnetArchive;
 use hydrascale_cluster::{Cluster, ProposeError};
 use hydrascale_config::{OidcConfig, PolicyMode};
 use hydrascale_delivery::WebhookOptions;
@@ -15,7 +16,7 @@ use hydrascale_netmap::NetmapInput;
 use hydrascale_policy::{Owner, ParsedPolicy};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{self as pb, AddressPools};
-use hydrascale_raft::{JoinTokenStatus, Status};
+use hydrascale_raft::{FEATURE_LEVELS, JoinTokenStatus, Status};
 use hydrascale_state::{Authority, Part, State};
 use hydrascale_tailnets::Tailnets;
 use hydrascale_types::{ReplicaId, Timestamp};
@@ -85,6 +86,16 @@ impl Call {
         &self.api.webhooks
     }
 
+    /// Returns the part of the archive that belongs to this tailnet.
+    pub(crate) fn archive(&self) -> ApiResult<TailnetArchive> {
+        Ok(self.api.archive.open(self.state(), &self.api.cluster.running_time(), self.now())?)
+    }
+
+    /// Writes the audit record of this read, which must not be answered without it.
+    pub(crate) async fn record_read(&self) -> ApiResult<()> {
+        crate::authorize::record_request(&self.api, &self.caller, self.route, &self.event).await
+    }
+
     pub(crate) const fn node_list(&self) -> &NodeList {
         &self.api.node_list
     }
@@ -138,6 +149,16 @@ impl Call {
             Some(copy) => Arc::new(copy.current().tailnets()),
             None => self.whole_cluster().tailnets(),
         }
+    }
+
+    /// Refuses a scope that replicas of the previous release would read as no right at all.
+    pub(crate) fn check_scope_level(&self, scopes: &[String]) -> ApiResult<()> {
+        let is_new = scopes.iter().any(|name| name.trim_end_matches(":read") == "recordings");
+        if is_new && self.status().feature_level < Some(FEATURE_LEVELS.max) {
+            let detail = "the scope recordings exists once the upgrade of the cluster is finished";
+            return Err(ApiError::bad_request(detail).at("body.scopes"));
+        }
+        Ok(())
     }
 
     pub(crate) fn replica_id(&self) -> ReplicaId {

@@ -25,6 +25,7 @@ use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::{Part, State, User, is_listed, lifetime_text};
 use hydrascale_types::{Timestamp, UserId};
 
+pub(super) use self::report::time_of;
 use super::nodes::permissions;
 use crate::blocking::run_blocking;
 use crate::body::{checked_text, parse_id};

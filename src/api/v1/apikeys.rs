@@ -82,6 +82,7 @@ async fn issue(
 ) -> ApiResult<String> {
     let (secret, secret_hash) = new_secret(SecretKind::ApiKey, state)?;
     let scopes = new_scopes(call.caller(), state, body.scopes.unwrap_or_default())?;
+    call.check_scope_level(&scopes)?;
     let users = scopes.iter().filter_map(|scope| scope.strip_prefix("user:")?.parse().ok());
     call.depend_on(users.map(Part::User));
     call.set_target(format!("API key {}", secret.prefix()));

@@ -4,11 +4,14 @@
 mod tests;
 
 use hydrascale_api_types::log_streams::{
-    self as endpoints, DestinationFields, LogFormat, LogStreamJson, LogStreams, NewLogStream,
+    self as endpoints, DestinationFields, LogFormat, LogRecords, LogStreamJson, LogStreams,
+    NewLogStream,
 };
 use hydrascale_api_types::{Empty, NoBody};
 use hydrascale_delivery::{InvalidField, Receiver, failure_of, waiting_since};
-use hydrascale_proto::state::v1::{DeleteLogStream, LogDestination, LogStreamRow, PutLogStream};
+use hydrascale_proto::state::v1::{
+    DeleteLogStream, LogDestination, LogStreamRow, PutLogStream, StreamRecords,
+};
 use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::{Entity, State, is_stream_name};
 use hydrascale_types::Timestamp;
@@ -37,7 +40,7 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<LogStreams> {
 }
 
 async fn create(mut call: Call, _: Path<0>, body: NewLogStream) -> ApiResult<LogStreamJson> {
-    let NewLogStream { name, destination } = body;
+    let NewLogStream { name, records, destination } = body;
     if !is_stream_name(&name) {
         let detail =
             "the name of a stream must have up to 63 lowercase letters, digits and hyphens";
@@ -48,7 +51,12 @@ async fn create(mut call: Call, _: Path<0>, body: NewLogStream) -> ApiResult<Log
         return Err(ApiError::new(ErrorKind::Conflict, detail).at("body.name"));
     }
     let locate = |field: &str| format!("body.destination.{field}");
-    save(&mut call, &name, merged(LogDestination::default(), destination), locate).await?;
+    let records = match records {
+        LogRecords::Audit => StreamRecords::Audit,
+        LogRecords::Connections => StreamRecords::Connections,
+        LogRecords::Sessions => StreamRecords::Sessions,
+    };
+    save(&mut call, &name, records, merged(LogDestination::default(), destination), locate).await?;
     respond(&call, &name)
 }
 
@@ -58,7 +66,8 @@ async fn update(
     body: DestinationFields,
 ) -> ApiResult<LogStreamJson> {
     let state = call.state();
-    let old = call.webhooks().decrypt_destination(&state, find(&state, &name)?)?;
+    let stream = find(&state, &name)?;
+    let old = call.webhooks().decrypt_destination(&state, stream)?;
     let keeps_secret = body.secret.is_none();
     let new = merged(old.clone(), body);
     let locate = |field: &str| format!("body.{field}");
@@ -69,7 +78,7 @@ async fn update(
             return Err(ApiError::bad_request(detail).at(locate("secret")));
         }
     }
-    save(&mut call, &name, new, locate).await?;
+    save(&mut call, &name, stream.records(), new, locate).await?;
     respond(&call, &name)
 }
 
@@ -110,11 +119,16 @@ fn merged(old: LogDestination, fields: DestinationFields) -> LogDestination {
 pub(crate) async fn save(
     call: &mut Call,
     name: &str,
+    records: StreamRecords,
     destination: LogDestination,
     locate: impl Fn(&str) -> String,
 ) -> ApiResult<()> {
     call.set_target(format!("log stream {name}"));
     let state = call.state();
+    if state.log_stream(name).is_some_and(|row| row.records() != records) {
+        let detail = format!("the log stream {name} carries other records: delete it first");
+        return Err(ApiError::new(ErrorKind::Conflict, detail));
+    }
     let old = state.log_stream(name).map(|row| call.webhooks().decrypt_destination(&state, row));
     if let Some(Ok(old)) = old {
         call.extend_target(&changed_fields(&old, &destination));
@@ -128,7 +142,13 @@ pub(crate) async fn save(
             ApiError::bad_request(detail).at(locate("url"))
         })?;
     }
-    call.propose(PutLogStream { name: name.to_owned(), encrypted_destination, summary }).await?;
+    call.propose(PutLogStream {
+        name: name.to_owned(),
+        encrypted_destination,
+        summary,
+        records: records.into(),
+    })
+    .await?;
     Ok(())
 }
 
@@ -187,6 +207,11 @@ pub(crate) fn render(
     let entity = Entity::Stream(stream.name.clone());
     Ok(LogStreamJson {
         name: stream.name.clone(),
+        records: match stream.records() {
+            StreamRecords::Audit => LogRecords::Audit,
+            StreamRecords::Connections => LogRecords::Connections,
+            StreamRecords::Sessions => LogRecords::Sessions,
+        },
         summary: stream.summary.clone(),
         has_secret: !stored.secret.is_empty(),
         destination: DestinationFields {
@@ -202,7 +227,9 @@ pub(crate) fn render(
             prefix: Some(stored.prefix),
         },
         created_at: Timestamp::from_unix_ms(stream.created_at_ms),
-        last_record: state.log_cursor(&stream.name).to_string(),
+        last_record: (stream.records() == StreamRecords::Audit)
+            .then(|| state.log_cursor(&stream.name).to_string())
+            .unwrap_or_default(),
         waiting_since: waiting_since(state, &stream.name),
         failure: failure_of(state, &entity).map(str::to_owned),
         paused: state.exceeds_holder(&entity).then(|| explain_stop(state, &entity)),

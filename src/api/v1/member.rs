@@ -70,7 +70,10 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<OwnNodes> {
         name: deleted.row.given_name,
         deleted_at: deleted.deleted_at,
     });
+    let logging = state.settings().filter(|settings| settings.connection_logs);
     Ok(OwnNodes {
+        logs_connections: logging.is_some(),
+        logs_internet_destinations: logging.is_some_and(|settings| settings.internet_destinations),
         nodes: nodes.collect(),
         deleted: deleted.collect(),
         login_server: call.server_url().to_owned(),

@@ -44,7 +44,11 @@ async fn get(call: Call, _: Path<0>, _: NoBody) -> ApiResult<SessionResponse> {
     let state = call.state();
     let caller = call.caller();
     let lists_tailnets = caller.rights().covers(Rights::read(Area::Tailnets));
-    let without_effect = if state.is_first() { Rights::NONE } else { Rights::write(Area::Secrets) };
+    let without_effect = if state.is_first() {
+        Rights::NONE
+    } else {
+        Rights::write(Area::Secrets).within(Rights::OF_OPERATORS)
+    };
     let grantable = ROLES.iter().filter(|(_, role)| {
         caller.rights().covers(Rights::write(Area::Users)) && caller.authority.covers_role(*role)
     });

@@ -256,6 +256,7 @@ async fn checked_client(
         let detail = "no scopes given: list at least one, such as all:read";
         return Err(ApiError::bad_request(detail).at("body.scopes"));
     }
+    call.check_scope_level(&scopes)?;
     for name in &scopes {
         Rights::of_scope(name)
             .map_err(|error| ApiError::bad_request(error.to_string()).at("body.scopes"))?;

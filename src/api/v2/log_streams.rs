@@ -1,9 +1,10 @@
-//! Routes under `/logging/configuration/stream`, which show one of the streams in Tailscale's terms.
+//! Routes under `/logging/{type}/stream`, which show two of the streams in Tailscale's terms.
 
 use hydrascale_api_types::log_streams::LogFormat;
-use hydrascale_api_types::v2::log_streams::{self as endpoints, LogStreaming, STREAM_NAME};
+use hydrascale_api_types::v2::log_streams::{self as endpoints, LogStreaming};
 use hydrascale_api_types::{Empty, NoBody};
-use hydrascale_proto::state::v1::LogDestination;
+use hydrascale_proto::state::v1::{LogDestination, LogStreamRow, StreamRecords};
+use hydrascale_state::State;
 
 use crate::call::Call;
 use crate::error::{ApiError, ApiResult};
@@ -21,13 +22,29 @@ pub(super) fn routes() -> Routes {
         .serve(endpoints::DISABLE_LOG_STREAMING, delete)
 }
 
-async fn get(call: Call, _: Path<1>, _: NoBody) -> ApiResult<LogStreaming> {
+/// Returns the name and the records of the stream for a log type.
+fn stream_of(log_type: &str) -> ApiResult<(&'static str, StreamRecords)> {
+    match log_type {
+        "configuration" => Ok(("default", StreamRecords::Audit)),
+        "network" => Ok(("network", StreamRecords::Connections)),
+        _ => Err(ApiError::bad_request("the log type must be configuration or network")
+            .at("path.logType")),
+    }
+}
+
+fn find<'a>(state: &'a State, log_type: &str) -> ApiResult<&'a LogStreamRow> {
+    let (name, records) = stream_of(log_type)?;
+    let other = || ApiError::not_found(format!("the log stream {name} carries other records"));
+    Some(log_streams::find(state, name)?).filter(|row| row.records() == records).ok_or_else(other)
+}
+
+async fn get(call: Call, [_, log_type]: Path<2>, _: NoBody) -> ApiResult<LogStreaming> {
     let state = call.state();
-    let stream = log_streams::find(&state, STREAM_NAME)?;
+    let stream = find(&state, &log_type)?;
     let fields = log_streams::render(&call, &state, stream)?.destination;
     let compression = fields.compression.filter(|name| !name.is_empty());
     let json = LogStreaming {
-        log_type: "configuration".to_owned(),
+        log_type,
         destination_type: fields.format,
         url: fields.url.unwrap_or_default(),
         user: fields.user.unwrap_or_default(),
@@ -49,7 +66,8 @@ async fn get(call: Call, _: Path<1>, _: NoBody) -> ApiResult<LogStreaming> {
     })
 }
 
-async fn set(mut call: Call, _: Path<1>, body: LogStreaming) -> ApiResult<Empty> {
+async fn set(mut call: Call, [_, log_type]: Path<2>, body: LogStreaming) -> ApiResult<Empty> {
+    let (name, records) = stream_of(&log_type)?;
     if !["", ACCESS_KEY].contains(&body.s3_authentication_type.as_str()) {
         let detail = "s3AuthenticationType must be accesskey: a stream never uses the identity of a \
                       replica, so it cannot assume a role";
@@ -74,12 +92,13 @@ async fn set(mut call: Call, _: Path<1>, body: LogStreaming) -> ApiResult<Empty>
         prefix: body.s3_key_prefix,
     };
     let locate = |field: &str| format!("body.{}", field_name(field, is_s3));
-    log_streams::save(&mut call, STREAM_NAME, destination, locate).await?;
+    log_streams::save(&mut call, name, records, destination, locate).await?;
     Ok(Empty {})
 }
 
-async fn delete(call: Call, _: Path<1>, body: NoBody) -> ApiResult<Empty> {
-    log_streams::delete(call, [STREAM_NAME.to_owned()], body).await
+async fn delete(call: Call, [_, log_type]: Path<2>, body: NoBody) -> ApiResult<Empty> {
+    let name = find(&call.state(), &log_type)?.name.clone();
+    log_streams::delete(call, [name], body).await
 }
 
 /// Returns Tailscale's name for a field of API v1.

@@ -64,13 +64,15 @@ impl BucketConfig {
         (is_name && !bucket.is_empty() && !prefix.contains(['?', '#'])).then_some((bucket, prefix))
     }
 
+    pub(super) fn parse_url(url: &str) -> Result<String, &'static str> {
+        Self::split_url(url)
+            .map(|_| url.to_owned())
+            .ok_or("must be s3://BUCKET/PREFIX; set the server's address in AWS_ENDPOINT_URL")
+    }
+
     fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let secret_file = reader.path("backup.recovery_secret_file");
-        let url = reader.parse("backup.url", |url| {
-            Self::split_url(url)
-                .map(|_| url.to_owned())
-                .ok_or("must be s3://BUCKET/PREFIX; set the server's address in AWS_ENDPOINT_URL")
-        })?;
+        let url = reader.parse("backup.url", Self::parse_url)?;
         if secret_file.is_none() {
             reader.fail_key(
                 "backup.recovery_secret_file",

@@ -358,6 +358,12 @@ codes! {
     /// The receiver of a log stream or of `audit.syslog` keeps failing.
     LogStreamStalled = "log_stream_stalled", Warning,
         "fix the receiver, or correct the stream with `audit streams set`";
+    /// The archive of connections and sessions has used 90 % of its room, and soon refuses uploads.
+    ArchiveFull = "archive_full", Warning,
+        "raise `archive.max_size_mib` or the quota `archive_bytes`, or lower the setting `archive.max_age`";
+    /// A replica cannot write the archive, or lacks a part of its copy.
+    ArchiveFailing = "archive_failing", Warning,
+        "fix the bucket or the disk; do not remove another replica until this has cleared";
     /// An access review is not finished at its due time.
     AccessReviewOverdue = "access_review_overdue", Warning,
         "remind its reviewers; `access reviews show` lists the undecided items";

@@ -21,9 +21,9 @@ mod tests;
 mod text;
 
 pub use self::access::report::{
-    AccessReport, HolderKind, PeriodReport, PeriodRow, Removal, ReportError, ReportQuery,
-    ReportRow, Reviewed, Tenure, access_report, complete_since, group_access, past_report,
-    period_report,
+    AccessReport, Agent, AgentView, HolderKind, Initiator, Observations, PeriodReport, PeriodRow,
+    Place, Removal, ReportError, ReportQuery, ReportRow, Reviewed, SeenUse, Tenure, Usage,
+    access_report, complete_since, group_access, past_report, period_report, report_with_usage,
 };
 pub use self::access::{
     AccessEnd, AccessEntry, AccessFilter, AccessList, HostsReport, Owners, access,
@@ -34,5 +34,5 @@ pub use self::groups::{Group, Member, MemberSource, groups, provider_groups};
 pub use self::names::{PolicyNames, policy_names};
 pub use self::posture::{FailedCondition, FailedPosture};
 pub use self::question::{Connection, ExplainError, ExplainErrorReason, Part, Question};
-pub use self::reference::{Named, Reference, matching_users, only_user};
+pub use self::reference::{Named, Reference, matching_users, only_node, only_user};
 pub use self::report::{AllowingRule, RuleKind, RuleReport, Truncated};

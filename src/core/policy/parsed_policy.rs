@@ -9,6 +9,7 @@ use super::check::{Warnings, parse_failure, warnings};
 use super::document::Document;
 use super::permissions::Permissions;
 use crate::node_table::policy_users::PolicyUsers;
+use crate::recorders::recorder_tags;
 
 /// The policy in force, parsed, with the users of a state. Parsing a long policy takes too long for
 /// a request: keep the value as long as [`Self::is_of`] returns true. Cloning is cheap.
@@ -35,6 +36,12 @@ impl ParsedPolicy {
     pub fn is_of(&self, state: &State) -> bool {
         is_same(self.policy.as_ref(), state.policy())
             && self.users.all.is_shared_with(state.indexed_users())
+    }
+
+    /// Returns true if the policy names one of these tags as that of recorders.
+    pub fn is_recorder(&self, tags: &[String]) -> bool {
+        let named = self.document.as_deref().map(recorder_tags).unwrap_or_default();
+        tags.iter().any(|tag| named.contains(tag))
     }
 
     /// Returns the tag and route permissions. Without a policy no tag is defined and no route is

@@ -1,6 +1,7 @@
 //! History of everything that the access report reads. Decisions: `access_history/DESIGN.md`.
 
 mod inputs;
+mod past_nodes;
 mod record;
 mod replay;
 mod retention;
@@ -14,6 +15,7 @@ use hydrascale_proto::state::v1::{AccessChangeRow, AccessHistoryRow, HistoryTrac
 use hydrascale_types::Timestamp;
 use imbl::OrdMap;
 
+pub use self::past_nodes::{PastNode, PastNodes};
 pub use self::replay::{Replay, ReplayCause, ReplayStep};
 use crate::State;
 use crate::tables::key::Key;

@@ -24,6 +24,8 @@ use crate::State;
 /// Maximum size of each text of a record, in bytes: enough for an e-mail address or a reason.
 pub const AUDIT_TEXT_BYTES_MAX: usize = 256;
 
+/// Action of the record with the hash of a recorded session.
+pub const AUDIT_ARCHIVE_ACTION: &str = "ssh.archive";
 /// Action of the record of a deletion. Its changes have the names of the chains as objects, and the
 /// IDs of their oldest records as values.
 pub const AUDIT_TRIM_ACTION: &str = "audit.trim";

@@ -43,7 +43,9 @@ mod tests;
 pub use hydrascale_proto::state::v1::dependency::Part;
 pub use hydrascale_proto::state::v1::{RefreshDenial, RegisterMethod, SuspendedBy, UserRole};
 
-pub use self::access_history::{AccessHistory, Replay, ReplayCause, ReplayStep};
+pub use self::access_history::{
+    AccessHistory, PastNode, PastNodes, Replay, ReplayCause, ReplayStep,
+};
 pub use self::apply::precondition::state_changed;
 pub use self::apply::work::{is_entry_full, is_operation_too_large};
 pub use self::apply::{
@@ -51,9 +53,9 @@ pub use self::apply::{
     is_cluster_command, is_policy_changed, login_not_found, required_level,
 };
 pub use self::audit::{
-    AUDIT_APPROVAL_ACTION, AUDIT_REPAIR_ACTION, AUDIT_SKIP_ACTION, AUDIT_TEXT_BYTES_MAX,
-    AUDIT_TRIM_ACTION, AUDIT_WITHDRAWAL_ACTION, AuditChain, AuditHistory, AuditLog, audit_hash,
-    is_user_change,
+    AUDIT_APPROVAL_ACTION, AUDIT_ARCHIVE_ACTION, AUDIT_REPAIR_ACTION, AUDIT_SKIP_ACTION,
+    AUDIT_TEXT_BYTES_MAX, AUDIT_TRIM_ACTION, AUDIT_WITHDRAWAL_ACTION, AuditChain, AuditHistory,
+    AuditLog, audit_hash, is_user_change,
 };
 pub use self::change::{Change, NodeChange};
 pub use self::cluster::derp_sources::{DERP_SOURCE_BYTES_MAX, DERP_SOURCES_MAX, SourceRegions};

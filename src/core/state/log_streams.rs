@@ -1,9 +1,10 @@
-//! Streams of the audit log: their destinations, which apply cannot read, and their positions.
+//! Log streams: their destinations, which apply cannot read, and their positions.
 
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{
     AdvanceLogStream, DeleteLogStream, LogCursorRow, LogStreamRow, PutLogStream, RefusalCode,
+    StreamRecords,
 };
 
 use crate::apply::result::{OpResult, done, invalid, refuse};
@@ -31,9 +32,10 @@ impl State {
         self.log_cursors.get(name).map_or(0, |cursor| cursor.record_id)
     }
 
-    /// Returns true if a stream has audit records to deliver.
+    /// Returns true if a stream may have records to deliver. Only the archive knows its queues.
     pub fn has_log_backlog(&self, name: &str) -> bool {
-        self.log_cursor(name) < self.audit.last_id()
+        self.log_stream(name).is_some_and(|row| row.records() != StreamRecords::Audit)
+            || self.log_cursor(name) < self.audit.last_id()
     }
 }
 
@@ -60,6 +62,7 @@ impl Txn<'_> {
             summary: op.summary.clone(),
             created_at_ms: old.map_or_else(|| self.now().unix_ms(), |old| old.created_at_ms),
             start_id: old.map_or_else(|| self.state.audit.last_id(), |old| old.start_id),
+            records: old.map_or_else(|| op.records().into(), |old| old.records),
         });
         self.record_creation(&Entity::Stream(op.name.clone()), None);
         Ok(done(0))

@@ -1,6 +1,7 @@
 //! The table of permissions: people have [`Rights`] by their role, and API keys by their scopes.
 //!
-//! Roles and the names of scopes are the same as in Tailscale. Two more scopes are for the cluster.
+//! Roles and the names of scopes are the same as in Tailscale. More scopes are for the cluster and
+//! for recordings.
 
 pub(crate) mod authority;
 pub(crate) mod caller;
@@ -9,7 +10,7 @@ pub(crate) mod rank;
 
 use std::fmt;
 
-use crate::{ApiKey, State, User, UserRole};
+use crate::{ApiKey, Authority, State, User, UserRole};
 
 /// Part of the tailnet or the cluster that can be read or changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,11 +49,13 @@ pub enum Area {
     Services,
     /// Additional tailnets. Who can change them can also do everything inside them.
     Tailnets,
+    /// The content of recorded sessions. No command needs it.
+    Recordings,
 }
 
 use Area::{
     ApiKeys, Audit, AuthKeys, Cluster, Devices, Dns, FederatedKeys, OauthKeys, Policy, Posture,
-    Routes, Secrets, Services, Settings, Tailnets, Users, Webhooks,
+    Recordings, Routes, Secrets, Services, Settings, Tailnets, Users, Webhooks,
 };
 
 impl Area {
@@ -75,13 +78,14 @@ impl Area {
             | Self::Cluster
             | Self::Secrets
             | Self::Tailnets
+            | Self::Recordings
             | Self::Webhooks => false,
         }
     }
 }
 
 /// Names of the scopes. The suffix `:read` limits a scope to reading.
-const SCOPES: [(&str, Area); 17] = [
+const SCOPES: [(&str, Area); 18] = [
     ("devices:core", Devices),
     ("devices:routes", Routes),
     ("devices:posture_attributes", Posture),
@@ -99,6 +103,7 @@ const SCOPES: [(&str, Area); 17] = [
     ("webhooks", Webhooks),
     ("services", Services),
     ("tailnets", Tailnets),
+    ("recordings", Recordings),
 ];
 
 /// Set of permissions. It is displayed as a list of scopes.
@@ -114,11 +119,13 @@ impl Rights {
     pub const NONE: Self = Self { read: 0, write: 0 };
     /// Every permission: the rights of the local socket and of owners.
     pub const UNLIMITED: Self = Self::both((1 << SCOPES.len()) - 1);
-    /// The scope `all`, which excludes [`Area::Secrets`] and [`Area::Tailnets`]: also the rights of a key without scopes.
+    /// The scope `all`, which excludes [`Area::Secrets`] and what that includes: also the rights of
+    /// a key without scopes.
     pub const ALL: Self = Self::UNLIMITED.without(Self::write(Secrets));
 
     /// Rights of the operators of the cluster. They have no effect in an additional tailnet.
-    pub const OF_OPERATORS: Self = Self::write(Cluster).with(Self::write(Secrets));
+    pub const OF_OPERATORS: Self =
+        Self::write(Cluster).with(Self::write(Secrets)).without(Self::write(Recordings));
     /// Rights that an API key can have if it is limited to users or tags.
     pub const OF_LIMITED_KEYS: Self = Self::write(Devices).with(Self::write(AuthKeys));
     /// Rights that the off-boarding of a user needs.
@@ -144,6 +151,15 @@ impl Rights {
             return Self::NONE;
         }
         Self::of_role(user.role)
+    }
+
+    /// Returns what a person's own sign-in can read beyond its authority, and so cannot hand on.
+    pub fn of_sign_in(authority: &Authority, user: Option<&User>) -> Self {
+        let can_watch = user
+            .is_some_and(|user| matches!(user.role, UserRole::Owner | UserRole::Auditor))
+            && authority.person().is_some()
+            && authority.rights.covers(Self::ALL.read_only());
+        if can_watch { Self::read(Recordings) } else { Self::NONE }
     }
 
     /// Returns the rights of a key: its scopes, limited to the current rights of its user.
@@ -187,11 +203,11 @@ impl Rights {
         Self::write(area).read_only()
     }
 
-    /// Returns the permissions to read and to change an area. A backup has all tailnets, so the
-    /// permissions on secrets include those on tailnets.
+    /// Returns the permissions to read and to change an area. A backup has all tailnets and the key
+    /// of the archive, so the permissions on secrets include those on tailnets and recordings.
     pub const fn write(area: Area) -> Self {
-        let included = if matches!(area, Secrets) { Tailnets } else { area };
-        Self::both(1 << area as u32 | 1 << included as u32)
+        let included = 1 << Tailnets as u32 | 1 << Recordings as u32;
+        Self::both(1 << area as u32 | if matches!(area, Secrets) { included } else { 0 })
     }
 
     /// Returns true if these rights include all of `needed`.
@@ -249,7 +265,8 @@ impl Rights {
         Self { write: 0, ..self }
     }
 
-    pub(super) const fn with(self, other: Self) -> Self {
+    /// Returns the permissions that either has.
+    pub const fn with(self, other: Self) -> Self {
         Self { read: self.read | other.read, write: self.write | other.write }
     }
 }

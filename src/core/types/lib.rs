@@ -11,6 +11,7 @@ pub mod relay_field;
 mod release;
 pub mod tailcfg;
 pub mod terminal;
+pub mod uploads;
 pub mod yaml;
 
 pub use hydrascale_machine::{ReplicaId, ReplicaNames, Timestamp, TimestampParseError};

@@ -269,7 +269,7 @@ async fn streaming(server: &Server) -> (Cluster, LocalControl) {
     let encrypted = WebhookOptions::for_tests()
         .encrypt_destination(&cluster.state(), &server.destination("json"));
     let (name, encrypted_destination) = ("siem".to_owned(), encrypted.unwrap());
-    cluster.ok(PutLogStream { name, encrypted_destination, summary: String::new() }).await;
+    cluster.ok(PutLogStream { name, encrypted_destination, ..Default::default() }).await;
     (cluster, control)
 }
 
@@ -284,6 +284,14 @@ fn start(cluster: &Cluster, control: &LocalControl) {
     let control = control.clone();
     let clock = Clock::new(move || control.now());
     tokio::spawn(
-        Delivery::new(cluster.clone(), options, String::new(), String::new().into(), clock).run(),
+        Delivery::new(
+            cluster.clone(),
+            options.clone(),
+            hydrascale_archive::Archive::in_memory(options.noise_key),
+            String::new(),
+            String::new().into(),
+            clock,
+        )
+        .run(),
     );
 }

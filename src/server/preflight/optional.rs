@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_backups::Location;
+use hydrascale_backups::{ArchiveBucket, Location};
 use hydrascale_config::Config;
 use hydrascale_findings::FindingCode;
 use hydrascale_identity::oidc;
@@ -80,6 +80,9 @@ fn check_blocking(config: &Config) -> Vec<String> {
     let bucket = config.backup.as_ref().and_then(|backup| backup.bucket.as_ref());
     if let Some(Err(error)) = bucket.map(Location::bucket) {
         problems.push(format!("backup.url: {}", chain(&error)));
+    }
+    if let Some(error) = crate::archive::bucket(config).as_ref().and_then(ArchiveBucket::mistake) {
+        problems.push(format!("archive.url: {}", chain(error)));
     }
     if let Some(Err(error)) = config.otlp.as_ref().map(check_exporter) {
         problems.push(error.to_string());

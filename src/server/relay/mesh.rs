@@ -7,7 +7,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::{Stream, StreamExt, future, stream};
+use futures::future::BoxFuture;
+use futures::{FutureExt, Stream, StreamExt, future, stream};
+use hydrascale_archive::Responder;
 use hydrascale_cluster::{History, PathLinks};
 use hydrascale_maps::c2n::C2n;
 use hydrascale_raft::{MessageHandler, MessageSink, Replica, Status};
@@ -32,6 +34,7 @@ pub(crate) struct Parts {
     pub(crate) relay: RelayHandle,
     pub(crate) c2n: Arc<C2n>,
     pub(crate) history: Arc<History>,
+    pub(crate) archive: Responder,
     pub(crate) paths: Arc<PathLinks>,
     pub(crate) floating: Arc<FloatingLinks>,
 }
@@ -44,6 +47,7 @@ pub(crate) fn spawn(replica: &Replica, parts: Parts, tasks: &mut JoinSet<()>) {
         Arc::downgrade(&parts.history),
         Arc::downgrade(&parts.paths),
         Arc::clone(&parts.floating),
+        parts.archive.clone(),
     );
     // There is one relay per process, so this is set once.
     let _ = replica.set_message_handler(Arc::new(acceptor));
@@ -148,6 +152,7 @@ struct StreamAcceptor {
     history: Weak<History>,
     paths: Weak<PathLinks>,
     floating: Arc<FloatingLinks>,
+    archive: Responder,
     signals: Arc<PeerStreamSignals>,
 }
 
@@ -159,9 +164,11 @@ impl StreamAcceptor {
         history: Weak<History>,
         paths: Weak<PathLinks>,
         floating: Arc<FloatingLinks>,
+        archive: Responder,
     ) -> (Self, Arc<PeerStreamSignals>) {
         let signals = Arc::<PeerStreamSignals>::default();
-        let acceptor = Self { relay, c2n, history, paths, floating, signals: signals.clone() };
+        let acceptor =
+            Self { relay, c2n, history, paths, floating, archive, signals: signals.clone() };
         (acceptor, signals)
     }
 }
@@ -177,6 +184,10 @@ impl MessageHandler for StreamAcceptor {
             paths: self.paths.clone(),
             floating: self.floating.clone(),
         })
+    }
+
+    fn answer(&self, question: Bytes) -> Option<BoxFuture<'static, Bytes>> {
+        self.archive.answer(question).map(FutureExt::boxed)
     }
 
     /// Counts each relayed packet once, at the relay of its sender.
@@ -225,6 +236,7 @@ mod tests {
             Weak::new(),
             Weak::new(),
             Arc::default(),
+            Responder::default(),
         );
         let streams_here = |from: ReplicaId| drop(acceptor.open(from));
         let [early, late, other] = [2, 3, 4].map(ReplicaId);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
+use hydrascale_archive::Archive;
 use hydrascale_backups::BackupMetrics;
 use hydrascale_cluster::{AnnouncementRefused, Cluster, Machine};
 use hydrascale_config::Config;
@@ -27,7 +28,7 @@ use crate::preflight::monitor::{self, PreflightMetrics};
 use crate::relay::derp_sources::{self, DerpSourceMetrics};
 use crate::relay::{self, bootstrap_dns, mesh};
 use crate::reload::Reloader;
-use crate::{backups, balancer};
+use crate::{archive, backups, balancer};
 
 /// Values that the steps share.
 pub(super) struct Startup<'a> {
@@ -39,6 +40,7 @@ pub(super) struct Startup<'a> {
     acceptors: Acceptors,
     preflight: PreflightMetrics,
     names: Arc<ResolvedNames>,
+    archive: Archive,
 }
 
 /// Handles of the background tasks.
@@ -79,7 +81,8 @@ impl<'a> Startup<'a> {
         let (queue, preflight) = monitor::spawn(reloader.config(), &cluster, &mut tasks);
         replica.set_preflight_queue(queue);
         replica.set_setup_source(crate::setup::source(reloader.config()));
-        Ok(Self { config, replica, cluster, reloader, tasks, acceptors, preflight, names })
+        let archive = archive::start(config, replica, &cluster, &mut tasks);
+        Ok(Self { config, replica, cluster, reloader, tasks, acceptors, preflight, names, archive })
     }
 
     pub(super) fn start_relay(
@@ -120,10 +123,18 @@ impl<'a> Startup<'a> {
         acme: &Acme,
         relay: &RelayHandle,
     ) -> Result<ClientServices, ServeError> {
-        let Self { config, replica, cluster, reloader, tasks, acceptors, names, .. } = self;
+        let Self { config, replica, cluster, reloader, tasks, acceptors, names, archive, .. } =
+            self;
         let keyring = replica.keyring().clone();
-        let clients =
-            ClientServices::start(reloader, cluster, acceptors, names.clone(), keyring, tasks)?;
+        let clients = ClientServices::start(
+            reloader,
+            cluster,
+            acceptors,
+            names.clone(),
+            keyring,
+            archive.clone(),
+            tasks,
+        )?;
         let frontend = Frontend { listeners, acceptors, tls, acme, relay: relay.clone() };
         clients.serve(config, frontend, tasks)?;
         Ok(clients)
@@ -135,6 +146,7 @@ impl<'a> Startup<'a> {
             relay: relay.clone(),
             c2n: clients.first.streams.c2n().clone(),
             history: self.cluster.history().clone(),
+            archive: self.archive.responder(),
             paths: self.cluster.path_links().clone(),
             floating: balancer::spawn(self.reloader.config(), &self.cluster, &mut self.tasks),
         };
@@ -169,6 +181,7 @@ impl<'a> Startup<'a> {
             control: first.shared.control_metrics.clone(),
             oidc: first.sso.metrics().clone(),
             dns: self.config.dns.certificates.then(|| first.dns_metrics.clone()),
+            archive: self.archive.metrics().clone(),
             backups: background.backups.clone(),
             limiters: [self.acceptors.client.limiter.clone(), self.acceptors.relay.limiter.clone()],
         };

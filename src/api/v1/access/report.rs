@@ -5,7 +5,8 @@ use hydrascale_api_types::access::ReportResponse;
 use hydrascale_api_types::access_history::{AccessCause, AccessHistory, AccessPeriod};
 use hydrascale_cluster::Limit;
 use hydrascale_policy::explain::{
-    PeriodRow, ReportError, ReportQuery, access_report, complete_since, past_report, period_report,
+    AccessReport, PeriodRow, ReportError, ReportQuery, Tenure, complete_since, past_report,
+    period_report, report_with_usage,
 };
 use hydrascale_state::ReplayCause;
 use hydrascale_state::rights::{Area, Rights};
@@ -15,16 +16,49 @@ use crate::blocking::run_blocking;
 use crate::call::Call;
 use crate::error::{ApiError, ApiResult};
 use crate::routes::Path;
+use crate::v1::archive::observations;
 
 /// Areas whose objects a report names.
 const NAMED_AREAS: [Area; 4] = [Area::Policy, Area::Users, Area::Devices, Area::Services];
 
 pub(super) async fn get(call: Call, _: Path<0>, _: NoBody) -> ApiResult<ReportResponse> {
     let query = query_of(&call)?;
+    let unused_since = time_of(&call, "unusedSince")?;
+    let can_read = call.caller().require(Rights::read(Area::Audit), "the last use of access");
+    let seen = if can_read.is_ok() { observations(&call).await? } else { None };
+    if unused_since.is_some() && seen.is_none() {
+        can_read?;
+        let detail = "unused access is known only with connection logs: turn on the setting \
+                      connection_logs.enabled, and run agents on the servers";
+        return Err(ApiError::bad_request(detail).at("query.unusedSince"));
+    }
     let input = call.netmap_input().await?;
     let now = call.now();
-    let report = move || access_report(&input.engine, &input.state, &query, now);
-    evaluate(&call, "query", report).await.map(ReportResponse)
+    let report = move || report_with_usage(&input.engine, &input.state, &query, seen, now);
+    let mut report = evaluate(&call, "query", report).await?;
+    if let Some(since) = unused_since {
+        keep_unused(&mut report, since);
+    }
+    Ok(ReportResponse(report))
+}
+
+/// Keeps the access that somebody holds, and is known not to have used since a time.
+fn keep_unused(report: &mut AccessReport, since: Timestamp) {
+    let mut unknown = 0;
+    report.rows.retain(|row| {
+        let Some(usage) = row.usage.filter(|_| row.access != Tenure::Requestable) else {
+            return false;
+        };
+        let is_unused = usage.unused_since.is_some_and(|from| from <= since);
+        unknown += usize::from(!is_unused && usage.last_used <= Some(since));
+        is_unused
+    });
+    report.warnings.extend((unknown > 0).then(|| {
+        format!(
+            "rows that are left out because their use is unknown: {unknown}; the holder is newer than \
+             the period, or agents have not seen all of that traffic throughout it"
+        )
+    }));
 }
 
 pub(super) async fn past(call: Call, _: Path<0>, _: NoBody) -> ApiResult<ReportResponse> {
@@ -73,7 +107,7 @@ fn query_of(call: &Call) -> ApiResult<ReportQuery> {
     Ok(ReportQuery { destination, user, group, proto })
 }
 
-fn time_of(call: &Call, name: &str) -> ApiResult<Option<Timestamp>> {
+pub(crate) fn time_of(call: &Call, name: &str) -> ApiResult<Option<Timestamp>> {
     call.params()?.parsed(name, "a time in RFC 3339")
 }
 

@@ -23,10 +23,12 @@ use hydrascale_state::{State, is_reviewer};
 use self::removals::Removals;
 use self::render::View;
 use super::report::{evaluate, require_named_areas};
+use crate::blocking::run_blocking;
 use crate::body::{checked_text, parse_id};
 use crate::call::Call;
 use crate::error::{ApiError, ApiResult};
 use crate::routes::{Path, Routes};
+use crate::v1::archive::observations;
 
 const DEFAULT_DURATION_MS: u64 = 14 * 24 * 3_600_000;
 /// Maximum number of subjects, each of which needs a report.
@@ -58,7 +60,16 @@ async fn get(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<ReviewDetails> {
     let review = state.reviews().get(id).filter(|review| can_read(&call, review));
     let review = review.ok_or_else(|| not_found(id))?;
     let removals = Removals::of(&call, &state, review).await?;
-    Ok(View::new(&call, &state, review).details(&removals))
+    let mut details = View::new(&call, &state, review).details(&removals);
+    // A finished review must not change.
+    if review.finished_at_ms.is_none()
+        && let Some(seen) = observations(&call).await?
+    {
+        let (copy, row, now) = (Arc::clone(&state), review.clone(), call.now());
+        let usage = run_blocking(move || Reviewed::of(&copy, now).usage(&row, &seen)).await?;
+        details.items.iter_mut().for_each(|item| item.usage = usage.get(&item.number).copied());
+    }
+    Ok(details)
 }
 
 async fn start(mut call: Call, _: Path<0>, body: NewReview) -> ApiResult<ReviewJson> {

@@ -3,7 +3,7 @@
 use hydrascale_api_types::NoBody;
 use hydrascale_api_types::cluster::JoinTokens;
 use hydrascale_api_types::usage::{CredentialJson, CredentialList, Usage};
-use hydrascale_proto::state::v1::{LogStreamRow, OauthClientRow, WebhookRow};
+use hydrascale_proto::state::v1::{LogStreamRow, OauthClientRow, StreamRecords, WebhookRow};
 use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::{ApiKey, Entity, PreAuthKey, State, is_owner_scope};
 use hydrascale_types::{Timestamp, UserId};
@@ -165,12 +165,17 @@ impl View<'_> {
     fn log_stream(&self, stream: &LogStreamRow) -> CredentialJson {
         let entity = Entity::Stream(stream.name.clone());
         let is_stopped = self.state.exceeds_holder(&entity);
+        let records = match stream.records() {
+            StreamRecords::Audit => "the audit log",
+            StreamRecords::Connections => "connection logs",
+            StreamRecords::Sessions => "the list of recorded sessions",
+        };
         CredentialJson {
             id: entity.to_string(),
             kind: "log stream".to_owned(),
             description: stream.summary.clone(),
             owner: self.owner(&entity, None),
-            rights: unless_stopped("receive the audit log".to_owned(), is_stopped),
+            rights: unless_stopped(format!("receive {records}"), is_stopped),
             usage: Usage {
                 created_at: Some(Timestamp::from_unix_ms(stream.created_at_ms)),
                 last_used: None,

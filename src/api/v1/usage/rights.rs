@@ -3,8 +3,8 @@
 use hydrascale_state::rights::Rights;
 
 /// Scopes, and what they cover. Other scopes are shown by their names.
-const AREAS: [(&str, &str); 18] = [
-    ("all", "everything except cluster secrets and other tailnets"),
+const AREAS: [(&str, &str); 19] = [
+    ("all", "everything except cluster secrets, recorded sessions and other tailnets"),
     ("api_access_tokens", "API keys"),
     ("auth_keys", "pre-auth keys"),
     ("cluster", "replicas"),
@@ -18,6 +18,7 @@ const AREAS: [(&str, &str); 18] = [
     ("logs:configuration", "the audit log"),
     ("oauth_keys", "OAuth clients"),
     ("policy_file", "the policy"),
+    ("recordings", "recorded sessions"),
     ("services", "services"),
     ("tailnets", "tailnets"),
     ("users", "users"),

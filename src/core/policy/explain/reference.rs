@@ -99,7 +99,10 @@ pub fn only_user<'a, U: Named>(
 }
 
 /// Returns the node with this ID or name.
-pub(super) fn only_node<'a>(
+///
+/// # Errors
+/// The text is the ID of one node and the name of another.
+pub fn only_node<'a>(
     text: &str,
     state: &'a State,
 ) -> Result<Option<&'a Arc<Node>>, ExplainErrorReason> {

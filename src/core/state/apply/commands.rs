@@ -22,7 +22,9 @@ use crate::rights::Area::{
 use crate::rights::Rights;
 use crate::settings::apply::change_level;
 use crate::settings::file::apply::{init_level, update_level};
-use crate::tailnet::additional::apply::update_tailnet_level;
+use crate::tailnet::additional::apply::{
+    create_tailnet_level, recreate_tailnet_level, update_tailnet_level,
+};
 use crate::{AttributeKind, TEST_SIGN_IN_ACCOUNT};
 
 /// Feature level of the commands that every supported version knows.
@@ -62,13 +64,13 @@ commands! {
 
     // Tailnets
     InitTailnet        => init_tailnet,         by(init_level), Cluster, Always, Unlimited,       Admin, Own, No(CLUSTER);
-    CreateTailnet      => create_tailnet,       MIN,            Cluster, Ready,  Write(Tailnets), Admin, Own, No(CLUSTER);
+    CreateTailnet      => create_tailnet,       by(create_tailnet_level), Cluster, Ready,  Write(Tailnets), Admin, Own, No(CLUSTER);
     UpdateTailnet      => update_tailnet,       by(update_tailnet_level), Cluster, Ready,  Write(Tailnets), Admin, Own, No(CLUSTER);
     DeleteTailnet      => delete_tailnet,       MIN,            Cluster, Ready,  Write(Tailnets), Admin, Own, No(CLUSTER);
     ReleaseTailnetName => release_tailnet_name, MIN,            Cluster, Ready,  Write(Tailnets), Admin, Own, No(CLUSTER);
 
     // Restore of one tailnet
-    RecreateTailnet => recreate_tailnet, MIN, Cluster, Ready, Unlimited, Admin, Own, No(CLUSTER);
+    RecreateTailnet => recreate_tailnet, by(recreate_tailnet_level), Cluster, Ready, Unlimited, Admin, Own, No(CLUSTER);
     StageRestore    => stage_restore,    MIN, Tailnet, Ready, Unlimited, Admin, Own, No(BULK);
     CommitRestore   => commit_restore,   MIN, Tailnet, Ready, Unlimited, Admin, Own, No(BULK);
 

@@ -2,7 +2,7 @@
 
 use hydrascale_proto::state::v1::{AuditEntry, AuditRow, Rank, TrimAudit};
 
-use super::{AUDIT_APPROVAL_ACTION, AUDIT_WITHDRAWAL_ACTION};
+use super::{AUDIT_APPROVAL_ACTION, AUDIT_ARCHIVE_ACTION, AUDIT_WITHDRAWAL_ACTION};
 
 /// Sequence of records in which each contains the hash of the previous one. Each chain has its own
 /// size limit, so that a flood of records removes only records of the same kind and rank.
@@ -42,8 +42,10 @@ impl Kind {
             }
             // Devices and programs can repeat these at any rate.
             None if matches!(action, "node.report_posture" | "dns.load") => Self::Joins,
-            None if matches!(action, "node.login" | "user.refresh" | "ssh.check")
-                || action.starts_with("session.")
+            None if matches!(
+                action,
+                "node.login" | "user.refresh" | "ssh.check" | AUDIT_ARCHIVE_ACTION
+            ) || action.starts_with("session.")
                 || action.ends_with(".sign_in")
                 || action.starts_with("cli_login.") =>
             {

@@ -90,8 +90,13 @@ pub(super) fn report_stricter(merge: &mut Merge<'_>, setting: Setting, value: u6
 /// Returns true if `value` admits or reveals less than `other`.
 fn is_stricter(setting: Setting, value: u64, other: u64) -> bool {
     match setting {
-        Setting::AccessHistory | Setting::DeviceApproval | Setting::MinimumRelease => value > other,
+        Setting::AccessHistory
+        | Setting::ArchiveAge
+        | Setting::ConnectionLogs
+        | Setting::DeviceApproval
+        | Setting::MinimumRelease => value > other,
         Setting::ExpirySsoOnly
+        | Setting::InternetDestinations
         | Setting::LoginTtl
         | Setting::Logtail
         | Setting::MemberPage

@@ -26,9 +26,18 @@ settings! {
     /// Time for which the history of access and finished access reviews are kept.
     AccessHistory => access_history: Period(Duration::from_hours(7 * 24)) = 400 * DAY,
         "access_history.max_age", AllScope, Free, Keyed, MAX;
+    /// Time for which connection logs and recorded sessions are kept.
+    ArchiveAge => archive_age_max: Period(DAY) = 180 * DAY,
+        "archive.max_age", AllScope, Free, Keyed, MAX;
     /// Devices without a preference turn on automatic updates. On others, run `tailscale set --auto-update`.
     AutoUpdate => auto_update: Switch = false,
         "auto_update.enabled", SettingsScope, Free, Keyed, MIN;
+    /// Agents on servers and routers report who connects to them. Members are told on their page.
+    ConnectionLogs => connection_logs: Switch = false,
+        "connection_logs.enabled", AllScope, Free, Keyed, MAX;
+    /// Agents on exit nodes also report the addresses and ports on the internet.
+    InternetDestinations => internet_destinations: Switch = false,
+        "connection_logs.internet_destinations", AllScope, Free, Keyed, MAX;
     /// New nodes wait for `nodes approve`.
     DeviceApproval => device_approval: Switch = false,
         "device_approval", SettingsScope, Free, Field, MIN;

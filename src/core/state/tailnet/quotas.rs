@@ -5,7 +5,7 @@ use hydrascale_proto::state::v1::{Quota, TailnetEntry};
 use crate::State;
 
 /// Each quota with its name and its default.
-pub const QUOTAS: [(Quota, &str, u64); 8] = [
+pub const QUOTAS: [(Quota, &str, u64); 9] = [
     (Quota::Nodes, "nodes", 10_000),
     (Quota::Users, "users", 10_000),
     (Quota::Keys, "keys", 10_000),
@@ -14,6 +14,7 @@ pub const QUOTAS: [(Quota, &str, u64); 8] = [
     (Quota::ChangesPerSecond, "changes_per_second", 100),
     (Quota::RelayedBytesPerSecond, "relayed_bytes_per_second", 12_500_000),
     (Quota::StoredBytes, "stored_bytes", 256 << 20),
+    (Quota::ArchiveBytes, "archive_bytes", 1 << 30),
 ];
 
 /// Number of users and groups of SCIM that count as one user. SCIM also keeps deleted users.
@@ -48,8 +49,8 @@ impl State {
         Some(quota_of(self.entry()?, quota))
     }
 
-    /// Returns the amount that counts towards a quota; `None` for a rate, and for the audit log,
-    /// whose oldest records are deleted instead.
+    /// Returns the amount that counts towards a quota; `None` for a rate, for the archive, which
+    /// is outside the state, and for the audit log, whose oldest records are deleted instead.
     pub fn usage(&self, quota: Quota) -> Option<u64> {
         let amount = match quota {
             Quota::Nodes => self.nodes.len(),
@@ -65,7 +66,10 @@ impl State {
             }
             Quota::PolicyBytes => self.policy().map_or(0, |policy| policy.text.len()),
             Quota::StoredBytes => return Some(self.stored.usage()),
-            Quota::AuditBytes | Quota::ChangesPerSecond | Quota::RelayedBytesPerSecond => {
+            Quota::ArchiveBytes
+            | Quota::AuditBytes
+            | Quota::ChangesPerSecond
+            | Quota::RelayedBytesPerSecond => {
                 return None;
             }
         };

@@ -142,6 +142,7 @@ impl<'a> View<'a> {
             comment: row.comment.clone(),
             gone_at: row.gone_at_ms.map(Timestamp::from_unix_ms).or(just_gone),
             removal: removals.describe(row.number),
+            usage: None,
         }
     }
 }

@@ -9,6 +9,7 @@ mod review;
 mod rows;
 mod selection;
 mod types;
+mod usage;
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
@@ -23,7 +24,10 @@ pub use self::period::{PeriodReport, PeriodRow, complete_since, past_report, per
 pub use self::review::{Removal, Reviewed};
 use self::rows::{Rows, SelectedPermit};
 use self::selection::Selection;
-pub use self::types::{AccessReport, HolderKind, ReportError, ReportQuery, ReportRow, Tenure};
+pub use self::types::{
+    AccessReport, HolderKind, ReportError, ReportQuery, ReportRow, Tenure, Usage,
+};
+pub use self::usage::{Agent, AgentView, Initiator, Observations, Place, SeenUse};
 use super::hosts::{HostResolver, active_nodes};
 use super::permits::{LOOKUP_STEPS, Permit};
 use super::region::{Hosts, Set as _};
@@ -50,7 +54,21 @@ pub fn access_report(
     query: &ReportQuery,
     now: Timestamp,
 ) -> Result<AccessReport, ReportError> {
-    report(engine, state, &Selection::of(engine, state, query)?, now)
+    report_with_usage(engine, state, query, None, now)
+}
+
+/// Like [`access_report`], with the use of each access.
+///
+/// # Errors
+/// The same.
+pub fn report_with_usage(
+    engine: &Engine,
+    state: &State,
+    query: &ReportQuery,
+    seen: Option<Arc<Observations>>,
+    now: Timestamp,
+) -> Result<AccessReport, ReportError> {
+    report(engine, state, &Selection { seen, ..Selection::of(engine, state, query)? }, now)
 }
 
 /// Returns what the rules for a group open, even while it has no members.

@@ -199,7 +199,20 @@ impl Txn<'_> {
 
 /// Returns the feature level of an update.
 pub(crate) fn update_tailnet_level(op: &UpdateTailnet) -> u32 {
-    if op.limits.is_some() { FEATURE_LEVELS.max } else { FEATURE_LEVELS.min }
+    if op.limits.is_some() { FEATURE_LEVELS.max } else { level_of_quotas(&op.quotas) }
+}
+
+pub(crate) fn create_tailnet_level(op: &CreateTailnet) -> u32 {
+    level_of_quotas(&op.quotas)
+}
+
+pub(crate) fn recreate_tailnet_level(op: &RecreateTailnet) -> u32 {
+    level_of_quotas(op.entry.as_ref().map_or(&[], |entry| &entry.quotas))
+}
+
+fn level_of_quotas(values: &[QuotaValue]) -> u32 {
+    let is_new = values.iter().any(|value| value.quota() == Quota::ArchiveBytes);
+    if is_new { FEATURE_LEVELS.max } else { FEATURE_LEVELS.min }
 }
 
 fn checked_limits(limits: &InheritedLimits) -> Result<Vec<SettingValue>, Refusal> {

@@ -4,6 +4,7 @@
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{
     ObserveReview, ReviewBasis, ReviewDecision, ReviewGrant, ReviewItem, ReviewItemRow, ReviewRow,
@@ -13,7 +14,7 @@ use hydrascale_syntax::Position;
 use hydrascale_types::{Timestamp, UserId};
 
 use super::selection::Selection;
-use super::{HolderKind, ReportError, ReportQuery, ReportRow, report};
+use super::{HolderKind, Observations, ReportError, ReportQuery, ReportRow, Usage, report};
 use crate::document::Text;
 use crate::engine::{Engine, in_force};
 use crate::explain::groups::{Group, MemberSource, groups};
@@ -161,6 +162,32 @@ impl<'a> Reviewed<'a> {
             Some((row.number, self.steps(&grant.source, user, &source.lines)))
         });
         steps.collect()
+    }
+
+    /// Returns the use of each item, by number. A role has none.
+    pub fn usage(&self, review: &ReviewRow, seen: &Arc<Observations>) -> BTreeMap<u64, Usage> {
+        let mut found: BTreeMap<(&str, String, UserId), Usage> = BTreeMap::new();
+        for subject in &review.subjects {
+            let [destination, group] =
+                ["tag:", "group:"].map(|kind| subject.starts_with(kind).then(|| subject.clone()));
+            let query = ReportQuery { destination, group, ..ReportQuery::default() };
+            let rows = Selection::of(&self.engine, self.state, &query).and_then(|named| {
+                let seen = Some(Arc::clone(seen));
+                let selection = Selection { is_brief: true, ignores_devices: true, seen, ..named };
+                Ok(report(&self.engine, self.state, &selection, self.now)?.rows)
+            });
+            for row in rows.into_iter().flatten().filter(|row| row.kind == HolderKind::User) {
+                let (Some(usage), Ok(user)) = (row.usage, row.id.parse()) else { continue };
+                let entry = found.entry((subject, row.source, UserId(user)));
+                entry.and_modify(|known| *known = known.and(usage)).or_insert(usage);
+            }
+        }
+        let items = self.state.reviews().items(review.id).filter_map(|row| {
+            let (grant, user) = grant_of(review, row)?;
+            let usage = found.get(&(&grant.subject, grant.source.clone(), user)).copied();
+            (!grant.subject.starts_with("role:")).then(|| (row.number, usage.unwrap_or_default()))
+        });
+        items.collect()
     }
 
     fn steps(&self, source: &str, user: &User, lines: &BTreeSet<u32>) -> Vec<Removal> {

@@ -14,6 +14,7 @@ use super::super::permits::{Permit, Spellings, named_term};
 use super::super::region::{Hosts, Owners, Set as _};
 use super::holders::{Holder, Membership};
 use super::selection::Selection;
+use super::usage::UsageJudge;
 use super::{HolderKind, REPORT, ReportRow, Tenure};
 use crate::cost_limits::strings_bytes;
 use crate::document::localpart_domain;
@@ -56,6 +57,7 @@ pub(super) struct Rows<'a> {
     /// Nodes that run Tailscale SSH.
     ssh_servers: OnceCell<NodeSet>,
     exit_node_peers: OnceCell<NodeSet>,
+    judge: Option<UsageJudge<'a>>,
     list: Vec<ReportRow>,
 }
 
@@ -78,6 +80,7 @@ impl<'a> Rows<'a> {
             ssh_ports: BTreeMap::new(),
             ssh_servers: OnceCell::new(),
             exit_node_peers: OnceCell::new(),
+            judge: selection.seen.as_deref().map(|seen| UsageJudge::new(engine, state, seen)),
             list: Vec::new(),
         }
     }
@@ -104,6 +107,7 @@ impl<'a> Rows<'a> {
         let shared_names = (is_shared && has_details).then(|| self.host_names(permit, reached));
         let opens_ssh =
             permit.ports.iter().any(|open| Connection::SSH.is_within(open.protocol, &open.ports));
+        let shared_watch = OnceCell::new();
         for (holder, membership) in holders {
             let Some((devices, hosts)) = self.ends(permit, reached, holder, membership) else {
                 continue;
@@ -123,6 +127,11 @@ impl<'a> Rows<'a> {
                 self.steps.charge(row_bytes(&row), REPORT)?;
                 continue;
             }
+            row.usage = self.judge.as_ref().and_then(|judge| {
+                let watch = || judge.watched_since(permit, &hosts);
+                let since = if is_shared { *shared_watch.get_or_init(watch) } else { watch() };
+                judge.usage(permit, &hosts, holder, since)
+            });
             if opens_ssh {
                 self.ssh_ports.entry(holder.clone()).or_default().push(hosts);
             }

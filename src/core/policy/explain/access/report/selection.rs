@@ -1,6 +1,7 @@
 //! Resolution of the names in the query of a report.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use hydrascale_state::State;
 use hydrascale_types::UserId;
@@ -8,7 +9,7 @@ use hydrascale_types::UserId;
 use super::super::permits::{Permit, named_term};
 use super::super::region::Hosts;
 use super::holders::Holder;
-use super::{ReportError, ReportQuery};
+use super::{Observations, ReportError, ReportQuery};
 use crate::engine::Engine;
 use crate::explain::reference::{only_node, only_user};
 use crate::explain::{Connection, ExplainErrorReason, Question};
@@ -35,6 +36,8 @@ pub(super) struct Selection {
     /// True to list people as if they had no device yet, even those who must sign in again, and no
     /// tagged nodes.
     pub(super) ignores_devices: bool,
+    /// If present, the rows tell their use.
+    pub(super) seen: Option<Arc<Observations>>,
 }
 
 impl Selection {

@@ -65,6 +65,19 @@ pub struct ReportRow {
     pub approvers: Vec<String>,
     /// End of temporary access.
     pub until: Option<Timestamp>,
+    /// What the connection logs tell, if the report has read them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub usage: Option<Usage>,
+}
+
+/// Use of some access. If both times are absent, nothing is known.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Usage {
+    /// Last use that an agent has seen.
+    pub last_used: Option<Timestamp>,
+    /// Time since which the access is certain to be unused; `None` if a use could have been missed.
+    pub unused_since: Option<Timestamp>,
 }
 
 /// Kind of a holder of access.
