@@ -22,6 +22,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
 
+use crate::tailscaled::recorder::site::Site;
+
 const LIMIT: Duration = Duration::from_secs(1500);
 /// Time limit between two requests of the script.
 const STEP_LIMIT: Duration = Duration::from_secs(900);
@@ -33,6 +35,18 @@ const NEEDS: &[Program] = &[
     Program::Chromium,
     Program::NodePackages,
 ];
+const WITH_SSH: &[Program] = &[
+    Program::Server,
+    Program::Haproxy,
+    Program::Tailscale,
+    Program::Chromium,
+    Program::NodePackages,
+    Program::Curl,
+    Program::Ssh,
+];
+/// Sets the title and the clipboard, and prints a link and markup.
+const ESCAPES: &str =
+    r"printf '\33]0;taken\7\33]52;c;eA==\7\33]8;;https://a.test\7link\33]8;;\7 <b>bold</b>\n'";
 const WITH_LIGHTHOUSE: &[Program] = &[
     Program::Server,
     Program::Haproxy,
@@ -82,6 +96,9 @@ pub(crate) fn group() -> Group {
         }),
         scenario("the form sets up single sign-on after a test login", |context| {
             Box::pin(run(context, "provider", Tls::Off))
+        }),
+        Scenario::new("a recorded SSH session is found and played", LIMIT, WITH_SSH, |context| {
+            Box::pin(play_session(context))
         }),
     ];
     let on_request = [
@@ -136,7 +153,7 @@ enum Request {
 struct Fixture {
     context: Context,
     tailnet: Tailnet,
-    provider: Provider,
+    provider: Option<Provider>,
     clients: HashMap<String, Tailscaled>,
     flow: Option<Flow>,
 }
@@ -164,9 +181,31 @@ async fn run(context: Context, script: &str, tls: Tls) -> Result<()> {
         blocks: oidc.leak(),
         ..Options::default()
     };
+    let tailnet = Tailnet::start_with(&context, options).await?;
+    run_script(context, script, tls, tailnet, Some(provider)).await
+}
+
+async fn play_session(context: Context) -> Result<()> {
+    let mut site = Site::start(&context).await?;
+    let _recorder = site.recorder("one", true).await?;
+    let mut shell = site.open_shell("browser")?;
+    shell.print("hello").await?;
+    shell.enter(ESCAPES).await?;
+    shell.exit().await?;
+    site.expect_recording("browser", "complete", &["hello"]).await?;
+    run_script(context, "recording", Tls::Off, site.tailnet, None).await
+}
+
+async fn run_script(
+    context: Context,
+    script: &str,
+    tls: Tls,
+    tailnet: Tailnet,
+    provider: Option<Provider>,
+) -> Result<()> {
     let mut fixture = Fixture {
-        tailnet: Tailnet::start_with(&context, options).await?,
         context: context.clone(),
+        tailnet,
         provider,
         clients: HashMap::new(),
         flow: None,
@@ -232,7 +271,7 @@ impl Fixture {
             }
             Request::SetGroups(account, groups) => {
                 let groups: Vec<&str> = groups.iter().map(String::as_str).collect();
-                self.provider.set_groups(&account, &groups)?;
+                self.provider.as_ref().context("no provider")?.set_groups(&account, &groups)?;
             }
             Request::Leader => return Ok(Some(json!(tailnet.cluster.leader().await?))),
             Request::Kill(replica) => tailnet.cluster.kill(replica).await?,

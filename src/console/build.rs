@@ -8,7 +8,7 @@ use std::process::Command;
 use std::{env, fs, io};
 
 /// Files that `bundle.js` writes.
-const BUNDLE: [&str; 7] = [
+const BUNDLE: [&str; 10] = [
     "console.html",
     "console.html.gz",
     "console.csp",
@@ -16,9 +16,12 @@ const BUNDLE: [&str; 7] = [
     "editor.js.gz",
     "guides.html",
     "guides.html.gz",
+    "player.html",
+    "player.html.gz",
+    "player.csp",
 ];
 /// Inputs of `bundle.js` in this directory. It also reads the guides that `guides.txt` lists.
-const SOURCES: [&str; 9] = [
+const SOURCES: [&str; 10] = [
     ".npmrc",
     "app",
     "bundle.js",
@@ -27,6 +30,7 @@ const SOURCES: [&str; 9] = [
     "guides.txt",
     "package-lock.json",
     "package.json",
+    "player.html",
     "tsconfig.json",
 ];
 /// Oldest supported major version of Node.js.

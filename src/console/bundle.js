@@ -1,5 +1,5 @@
-// Writes the console to dist/: one document with its script and styles, the script of the editor, the guides, each
-// also with gzip, and their Content-Security-Policy.
+// Writes the console to dist/: one document with its script and styles, the script of the editor, the guides, the
+// player's document, each also with gzip, and their Content-Security-Policies.
 const { createHash } = require('node:crypto');
 const fs = require('node:fs');
 const { gzipSync } = require('node:zlib');
@@ -14,17 +14,28 @@ const options = { bundle: true, minify: true, target: 'es2023', outdir: 'dist', 
 const build = (entry, more) => buildSync({ ...options, entryPoints: [entry], ...more }).outputFiles;
 const hash = (text) => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
 
+/** Puts the script and the styles of an entry point into a document. */
+function page(template, entry, define) {
+  const files = build(entry, { format: 'esm', define });
+  const [script, style] = ['.js', '.css'].map((end) => files.find((file) => file.path.endsWith(end)).text);
+  const html = fs
+    .readFileSync(template, 'utf8')
+    .replace(/{{ (script|style) }}/g, (_, name) => ({ script, style })[name]);
+  return { html, script, style };
+}
+
 const [{ text: editor }] = build('app/policy/codemirror/views.ts', { globalName: 'editorViews' });
-const files = build('app/main.tsx', { format: 'esm', define: { EDITOR_INTEGRITY: hash(editor) } });
-const [script, style] = ['.js', '.css'].map((end) => files.find((file) => file.path.endsWith(end)).text);
+const { html, script, style } = page('console.html', 'app/main.tsx', { EDITOR_INTEGRITY: hash(editor) });
+const player = page('player.html', 'app/player/main.ts');
 
 const policy =
   `default-src 'none'; script-src ${hash(script)} ${hash(editor)}; style-src ${hash(style)}; connect-src 'self'; ` +
-  `img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; ` +
+  `img-src data:; frame-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; ` +
   `require-trusted-types-for 'script'; trusted-types editor`;
-const html = fs
-  .readFileSync('console.html', 'utf8')
-  .replace(/{{ (script|style) }}/g, (_, placeholder) => ({ script, style })[placeholder]);
+// The player needs WebAssembly, and builds its controls from strings. In return it gets no origin and no requests.
+const playerPolicy =
+  `default-src 'none'; script-src ${hash(player.script)} 'wasm-unsafe-eval'; style-src ${hash(player.style)}; ` +
+  `base-uri 'none'; form-action 'none'; frame-ancestors 'self'; sandbox allow-scripts`;
 const compressed = gzipSync(html, { level: 9 });
 if (compressed.length > COMPRESSED_BYTES_MAX)
   throw new Error(`the console has ${compressed.length} bytes with gzip; the limit is ${COMPRESSED_BYTES_MAX}`);
@@ -38,6 +49,9 @@ const outputs = {
   'editor.js.gz': gzipSync(editor, { level: 9 }),
   'guides.html': guidesHtml,
   'guides.html.gz': gzipSync(guidesHtml, { level: 9 }),
+  'player.html': player.html,
+  'player.html.gz': gzipSync(player.html, { level: 9 }),
+  'player.csp': playerPolicy,
 };
 for (const [name, content] of Object.entries(outputs)) {
   // An unchanged file keeps its time, so that cargo compiles nothing.

@@ -21,29 +21,40 @@ use sha2::{Digest, Sha256};
 /// File that `bundle.js` writes; it is empty in a build without the console.
 struct File {
     content_type: &'static str,
+    policy: &'static str,
     plain: &'static [u8],
     gzip: &'static [u8],
 }
 
 static DOCUMENT: File = File {
     content_type: "text/html; charset=utf-8",
+    policy: CONTENT_SECURITY_POLICY,
     plain: include_bytes!(concat!(env!("OUT_DIR"), "/console.html")),
     gzip: include_bytes!(concat!(env!("OUT_DIR"), "/console.html.gz")),
 };
 
 static EDITOR: File = File {
     content_type: "text/javascript; charset=utf-8",
+    policy: CONTENT_SECURITY_POLICY,
     plain: include_bytes!(concat!(env!("OUT_DIR"), "/editor.js")),
     gzip: include_bytes!(concat!(env!("OUT_DIR"), "/editor.js.gz")),
 };
 
 static GUIDES: File = File {
     content_type: "text/html; charset=utf-8",
+    policy: CONTENT_SECURITY_POLICY,
     plain: include_bytes!(concat!(env!("OUT_DIR"), "/guides.html")),
     gzip: include_bytes!(concat!(env!("OUT_DIR"), "/guides.html.gz")),
 };
 
-/// Allows exactly the scripts and the styles of the page, and requests to its own origin.
+static PLAYER: File = File {
+    content_type: "text/html; charset=utf-8",
+    policy: include_str!(concat!(env!("OUT_DIR"), "/player.csp")),
+    plain: include_bytes!(concat!(env!("OUT_DIR"), "/player.html")),
+    gzip: include_bytes!(concat!(env!("OUT_DIR"), "/player.html.gz")),
+};
+
+/// Allows exactly the scripts and the styles of the page, and requests and frames of its own origin.
 const CONTENT_SECURITY_POLICY: &str = include_str!(concat!(env!("OUT_DIR"), "/console.csp"));
 
 /// Settings of the console.
@@ -64,6 +75,7 @@ impl Console {
             .route("/console", get(async |headers| serve(&DOCUMENT, &headers)))
             .route("/console/editor.js", get(async |headers| serve(&EDITOR, &headers)))
             .route("/console/guides", get(async |headers| serve(&GUIDES, &headers)))
+            .route("/console/player", get(player))
             .route("/console/settings", get(settings))
             .route("/console/", get(async || Redirect::permanent("../console")))
             .route("/console/login", post(login))
@@ -92,7 +104,7 @@ fn serve(file: &File, request: &HeaderMap) -> Response {
     }
     let headers = [
         (header::CACHE_CONTROL, "no-cache"),
-        (header::CONTENT_SECURITY_POLICY, CONTENT_SECURITY_POLICY),
+        (header::CONTENT_SECURITY_POLICY, file.policy),
         (header::CONTENT_TYPE, file.content_type),
         (header::VARY, "accept-encoding"),
     ];
@@ -101,6 +113,11 @@ fn serve(file: &File, request: &HeaderMap) -> Response {
         return (headers, encoding, file.gzip).into_response();
     }
     (headers, file.plain).into_response()
+}
+
+/// The only page that another may frame. Without this header it would get `DENY`.
+async fn player(request: HeaderMap) -> impl IntoResponse {
+    ([(header::X_FRAME_OPTIONS, "SAMEORIGIN")], serve(&PLAYER, &request))
 }
 
 /// Browsers give gzip no weight. A client that does gets the plain file, which is always allowed.
@@ -132,7 +149,12 @@ mod tests {
 
     use super::*;
 
-    const BUILT: File = File { plain: b"plain", gzip: b"compressed", content_type: "text/html" };
+    const BUILT: File = File {
+        plain: b"plain",
+        gzip: b"compressed",
+        content_type: "text/html",
+        policy: CONTENT_SECURITY_POLICY,
+    };
 
     async fn text(response: Response) -> String {
         let body = to_bytes(response.into_body(), 100_000).await.unwrap();

@@ -39,12 +39,17 @@ function tableFaults() {
 
 /** Replaces the console of the server with a bundle on disk, so that an edit needs no new executable. */
 async function serveBundle(context, dist) {
-  const headers = { 'Content-Security-Policy': fs.readFileSync(`${dist}/console.csp`, 'utf8') };
-  for (const [end, file] of Object.entries({ console: 'console.html', 'console/editor.js': 'editor.js' }))
+  for (const [end, file, policy] of [
+    ['console', 'console.html', 'console.csp'],
+    ['console/editor.js', 'editor.js', 'console.csp'],
+    ['console/player', 'player.html', 'player.csp'],
+  ]) {
+    const headers = { 'Content-Security-Policy': fs.readFileSync(`${dist}/${policy}`, 'utf8') };
     await context.route(
       (url) => url.pathname.endsWith(`/${end}`),
       (route) => route.fulfill({ path: `${dist}/${file}`, headers }),
     );
+  }
 }
 
 class Admin {

@@ -262,7 +262,7 @@ class Samples {
       [/: Events$/, 'userRestored'],
       [/: URL$/, `${this.endpoint}/${name}`],
       [/: Issuer$/, ISSUER],
-      [/: Lifetime$/, `${100 + (number % 200)}d`],
+      [/: (Lifetime|Retention)$/, `${100 + (number % 200)}d`],
       [/^Quotas .*: /, `${1000 + number}`],
       [/: Remaining time$/, '50m', notKept],
       [/: Tailnet name$/, title.split(' ').at(-1), notKept],

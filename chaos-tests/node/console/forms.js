@@ -274,6 +274,8 @@ module.exports = async ({ open, serverUrl, program }) => {
     'Create a log stream',
     'Start an access review',
     'Show history',
+    'Show connections',
+    'Turn on connection logs',
   ])
     assert.ok(
       [...demo.submitted].some((one) => one.includes(name)),

@@ -38,6 +38,10 @@ module.exports = async ({ open }) => {
     await person.see(`${account} (member)`);
   }
   await removeLaptop(member);
+  await administer('settings set connection_logs.enabled true');
+  await member.see('Exit nodes do not report where you connect');
+  await administer('settings set connection_logs.internet_destinations true');
+  await member.see('Exit nodes also report the addresses');
   await admin.signIn(await createKey());
   await declareGroup(admin);
   await request(member, approver);

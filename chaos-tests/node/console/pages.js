@@ -1,5 +1,7 @@
 // Each page of a large tailnet in light and dark mode and on a phone: its content, its width, and axe.
 const assert = require('node:assert/strict');
+const fs = require('node:fs');
+const { serveArchive } = require('./archive-samples');
 const { createCompany } = require('./company');
 const { administer, ask, clientSees, createKey } = require('./fixture');
 const { createHistory } = require('./history');
@@ -25,7 +27,8 @@ const PAGES = {
     /Key Never expires Approval Approved Tailnet Lock Not locked out Client Online/,
     /10\.1\.0\.0\/16 Primary gateway/,
     /Can it reach…\? .*Connectivity Home relay/,
-    /Who has access .*Export JSON/,
+    /Who has access .*Export JSON .*Last use .*unused since /,
+    /Connections The agent of this node has reported without a gap since .*on tcp:22/,
   ],
   'nodes/deleted': [/Deleted nodes .*No deleted nodes found/],
   'users/deleted': [/Deleted users .*No deleted users found/],
@@ -69,8 +72,16 @@ const PAGES = {
     /API key \w+ changed the tags of router-\d tags tag:router user ben\.lovelace/,
   ],
   'keys?tab=automation': [/No OAuth client yet\. .*Federated identities/],
+  sessions: [
+    /Sessions .*Search .*ada\.lovelace .*tag:ci .*Interrupted/,
+    /tag:ci from ci-7 gateway deploy systemctl restart nginx .*12 minutes 36 seconds/,
+  ],
+  'sessions/third.2': [
+    /ada\.lovelace on web .*was interrupted.*requires the scope recordings:read.*Part 1 Part 2 .*Record 7/,
+  ],
   settings: [
     /Device approval .*Key lifetime .*OpenID Connect .*Issuer http.*admin: ops .*Every 1 hour.*SCIM Off.*No log streams/,
+    /use 5 MiB of 1 GiB, .*Connection logs .*Internet destinations .*Retention .*180 days/,
   ],
 };
 
@@ -91,6 +102,7 @@ module.exports = async ({ open, serverUrl }) => {
   await page.goto('about:blank');
   await fillTailnet(admin);
   await page.route('**/api/v1/cluster/history', (route) => route.fulfill({ json: createHistory() }));
+  await serveArchive(page);
   const guides = await (await page.request.get(`${serverUrl}/console/guides`)).text();
   for (const [location, patterns] of Object.entries(PAGES)) {
     await admin.visit(location);
@@ -100,11 +112,25 @@ module.exports = async ({ open, serverUrl }) => {
     const anchor = (await page.getByRole('link', { name: 'Guide for this page' }).getAttribute('href')).split('#')[1];
     assert.ok(guides.includes(` id="${anchor}"`), `${location}: the guides have no ${anchor}`);
   }
+  await showConnections(admin);
   await scrollThroughNodes(admin);
   await page.goto(`${serverUrl}/console/guides#grant-temporary-access`);
   await check(admin, 'guide', [/^Console Grant temporary access /]);
   assert.deepEqual(refused, []);
 };
+
+async function showConnections(admin) {
+  await admin.visit('users/2');
+  await admin.choose('Show: All access', 'Unused for 90 days');
+  await admin.seeNo('or later');
+  await admin.click('Show connections');
+  await check(admin, 'connections', [
+    /Unused for 90 days .*unused since .*3 rows from .*has lost events .*tcp:443 .*via gateway .*All traffic/,
+    /ada\.lovelace from ada-lovelace-laptop gateway tcp:443 1,204 1\.4 MiB sent 45\.8 MiB received/,
+  ]);
+  const [file] = await Promise.all([admin.page.waitForEvent('download'), admin.click('Export CSV of the connections')]);
+  assert.match(fs.readFileSync(await file.path(), 'utf8'), /"","tag:ci","ci-7","10\.1\.0\.80","udp","53","1204"/);
+}
 
 /** Only the rows near the screen exist, and they differ in height. */
 async function scrollThroughNodes(admin) {

@@ -44,6 +44,7 @@ const GUIDES: Record<string, string> = {
   cluster: 'troubleshoot-cluster',
   tailnets: 'run-several-tailnets',
   audit: 'read-the-audit-log',
+  sessions: 'record-ssh-sessions',
   settings: 'set-up-sso',
 };
 

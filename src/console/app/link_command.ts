@@ -5,7 +5,9 @@ import { shellWord } from './text';
 /** Returns true if these permissions include a scope, such as `dns` or `dns:read`. */
 export function includesScope(permissions: string[], scope: string) {
   const area = scope.replace(/:read$/, '');
-  const areas = ['cluster:secrets', 'tailnets'].includes(area) ? [area, 'cluster:secrets'] : [area, 'all'];
+  const areas = ['cluster:secrets', 'tailnets', 'recordings'].includes(area)
+    ? [area, 'cluster:secrets']
+    : [area, 'all'];
   const enough = area === scope ? areas : areas.flatMap((one) => [one, `${one}:read`]);
   return enough.some((one) => permissions.includes(one));
 }

@@ -16,6 +16,7 @@ import {
   Route,
   ScrollText,
   Settings as Gear,
+  SquareTerminal,
   Users as People,
   UsersRound,
   Waypoints,
@@ -36,6 +37,7 @@ import { Policy } from './pages/policy';
 import { Reviews } from './pages/reviews';
 import { Routes } from './pages/routes';
 import { Services } from './pages/services';
+import { Sessions } from './pages/sessions';
 import { Settings } from './pages/settings';
 import { Tailnets } from './pages/tailnets';
 import { Users } from './pages/users';
@@ -84,6 +86,7 @@ export const PAGES: Record<string, PageEntry[]> = {
     page('cluster', 'Cluster', Activity, Cluster, 'cluster'),
     page('tailnets', 'Tailnets', Layers, Tailnets, 'tailnets'),
     page('audit', 'Audit log', ScrollText, Audit, 'logs:configuration'),
+    page('sessions', 'Sessions', SquareTerminal, Sessions, 'logs:configuration'),
     page('settings', 'Settings', Gear, Settings, 'feature_settings', 'webhooks', 'policy_file', 'logs:configuration'),
   ],
 };

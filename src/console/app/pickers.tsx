@@ -26,6 +26,7 @@ const SCOPES = {
   webhooks: 'Webhooks',
   feature_settings: 'Settings',
   'logs:configuration': 'Audit log',
+  recordings: 'Recordings',
   cluster: 'Cluster',
 };
 
@@ -63,7 +64,7 @@ const pickScopes: Picker = (chosen, choose) => {
       {readable.map(([area, title]) => (
         <div key={area}>
           <span>{title}</span>
-          {toggle(area, area, 'Write', title)}
+          {area !== 'recordings' && toggle(area, area, 'Write', title)}
           {toggle(area, `${area}:read`, 'Read', title)}
         </div>
       ))}
@@ -75,7 +76,7 @@ export const scopesField = (scopes: string[]): Field => ({
   name: 'scopes',
   label: 'Scopes',
   value: scopes.join(', '),
-  hint: 'Write access includes read access.',
+  hint: 'Write access includes read access. Playing recordings is not part of Everything.',
   picker: pickScopes,
 });
 

@@ -2,7 +2,7 @@
 
 import './history.css';
 import { useMemo, useState } from 'preact/hooks';
-import { ApiError, call, storedKey } from '../api';
+import { call, storedKey } from '../api';
 import { now } from '../clock';
 import { type Field, Form, type Values, openDialog } from '../form';
 import { Warnings } from '../keys/lineage';
@@ -13,40 +13,29 @@ import { link } from '../route';
 import { Table } from '../table';
 import { count, exactTime, withLocalTimes, words } from '../text';
 import { Badge, Facts, Notice, Search, Section } from '../ui';
-import { PRESETS, daysFrom, placeOf } from './periods';
+import { periodFields, periodQuery, withValues } from './period_fields';
+import { PRESETS, placeOf } from './periods';
 import { Exports, allowed } from './report';
 
 type Query = { destination: string } | { user: string };
 
-const DATES = 'Choose dates';
-
 /** The last report, which is still there after a visit to one of its audit records. */
 let last: { id: string; values: Values; history: AccessHistory } | undefined;
 
-function fieldsOf(query: Query, values: Values = {}): Field[] {
-  const shownIf = { name: 'period', value: DATES };
-  const fields: Field[] = [
-    { name: 'period', label: 'Period', options: [...Object.keys(PRESETS), DATES].map((name) => [name, name]) },
-    { name: 'since', label: 'First day', type: 'date', shownIf },
-    { name: 'until', label: 'Last day', type: 'date', shownIf, isOptional: true },
-    'user' in query
-      ? { name: 'destination', label: 'Only this destination', placeholder: 'Any node or tag', isOptional: true }
-      : { name: 'user', label: 'Only this user', placeholder: 'Anyone', isOptional: true },
-  ];
-  return fields.map((field) => ({ ...field, value: values[field.name] }));
-}
+const fieldsOf = (query: Query): Field[] => [
+  ...periodFields(PRESETS),
+  'user' in query
+    ? { name: 'destination', label: 'Only this destination', placeholder: 'Any node or tag', isOptional: true }
+    : { name: 'user', label: 'Only this user', placeholder: 'Anyone', isOptional: true },
+];
 
 export function AccessOverTime({ summary, query }: { summary: string; query: Query }) {
   if (isLimited() || !can('logs:configuration:read')) return null;
   const id = JSON.stringify([storedKey(), query]);
   const shown = last?.id === id ? last : undefined;
   async function action(values: Values) {
-    const { period, since: firstDay, until: lastDay, ...filter } = values;
-    const { since, until } = period === DATES ? daysFrom(firstDay, lastDay) : PRESETS[period](new Date(now()));
-    if (until && until <= since) throw new ApiError('The last day cannot be before the first.', 400, 'until');
-    const times = { since: since.toISOString(), until: until?.toISOString() ?? '' };
-    const parameters = Object.entries({ ...filter, ...query, ...times }).filter(([, value]) => value);
-    last = { id, values, history: await call(`GET /v1/access/history?${new URLSearchParams(parameters)}`) };
+    const parameters = periodQuery({ ...values, ...query }, PRESETS, new Date(now()));
+    last = { id, values, history: await call(`GET /v1/access/history?${parameters}`) };
     redraw();
   }
   const exports = shown && (
@@ -56,7 +45,7 @@ export function AccessOverTime({ summary, query }: { summary: string; query: Que
     <Section title="Access over time" summary={summary} actions={exports}>
       <div key={id} class="past-access">
         <div class="inline">
-          <Form fields={fieldsOf(query, shown?.values)} submit="Show history" action={action} />
+          <Form fields={withValues(fieldsOf(query), shown?.values)} submit="Show history" action={action} />
         </div>
         {shown && <Timeline history={shown.history} />}
       </div>

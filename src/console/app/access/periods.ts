@@ -1,16 +1,17 @@
-// Periods of the history of access, in the browser's time zone, and their places on a timeline. Pure.
+// Periods of reports, in the browser's time zone, and their places on a timeline. Pure.
 
 const DAY_MS = 86_400_000;
 
-/** Without an end, a period lasts until now. */
-type Period = { since: Date; until?: Date };
+/** Without an end, a period lasts until now; without a start, it has all that is kept. */
+type Period = { since?: Date; until?: Date };
+export type Presets = Record<string, (now: Date) => Period>;
 
 const quarter = (now: Date, offset: number) =>
   new Date(now.getFullYear(), 3 * (Math.floor(now.getMonth() / 3) + offset));
 
-const lastDays = (days: number) => (now: Date) => ({ since: new Date(now.getTime() - days * DAY_MS) });
+export const lastDays = (days: number) => (now: Date) => ({ since: new Date(now.getTime() - days * DAY_MS) });
 
-export const PRESETS: Record<string, (now: Date) => Period> = {
+export const PRESETS: Presets = {
   'Last 30 days': lastDays(30),
   'This quarter': (now) => ({ since: quarter(now, 0) }),
   'Last quarter': (now) => ({ since: quarter(now, -1), until: quarter(now, 0) }),

@@ -1,14 +1,19 @@
 // The server's report of who has access, for a node, a user or a group.
 
 import { Download } from 'lucide-preact';
+import { useState } from 'preact/hooks';
 import { download } from '../download';
+import { Warnings } from '../keys/lineage';
 import { can, isLimited, read } from '../live';
 import { csvOf } from '../machines/csv';
+import { Menu } from '../menu';
 import type { GetAccessReportResponse as Report, AccessReportRow as Row } from '../openapi';
 import { link } from '../route';
 import { Table } from '../table';
+import { inDays, withLocalTimes } from '../text';
 import { Badge, Button, Loaded, Section, Time } from '../ui';
 import { userLink } from '../users/list';
+import { hasUsage, usageColumn, usageCsv } from './usage';
 
 const SCOPES = ['policy_file:read', 'users:read', 'devices:core:read', 'services:read'];
 /** A longer list of names is collapsed. */
@@ -97,15 +102,40 @@ export function Exports<T>({ name, about, columns, report }: ExportsProps<T>) {
 
 type Query = { destination: string } | { user: string } | { group: string };
 
+/** Days without use, by the name of the filter. */
+const UNUSED = { 'All access': 0, 'Unused for 7 days': 7, 'Unused for 30 days': 30, 'Unused for 90 days': 90 };
+
 export function AccessReport({ title, query }: { title: string; query: Query }) {
+  const [filter, setFilter] = useState({ label: 'All access', unusedSince: '' });
   if (isLimited() || !SCOPES.every(can)) return null;
-  const report = read<Report>(`/v1/access/report?${new URLSearchParams(query)}`);
-  const show = ({ rows }: Report) => <Table rows={rows} columns={COLUMNS} empty="No rules currently grant access." />;
+  const { unusedSince } = filter;
+  const report = read<Report>(
+    `/v1/access/report?${new URLSearchParams({ ...query, ...(unusedSince && { unusedSince }) })}`,
+  );
+  const empty = unusedSince ? 'No access is known to be unused for that long.' : 'No rules currently grant access.';
+  const show = ({ rows, warnings }: Report) => (
+    <>
+      {unusedSince && <Warnings texts={warnings.map(withLocalTimes)} />}
+      <Table rows={rows} columns={{ ...COLUMNS, ...usageColumn(rows) }} empty={empty} />
+    </>
+  );
+  const filters = Object.entries(UNUSED).map(([label, days]) => ({
+    label,
+    onSelect: () => setFilter({ label, unusedSince: days ? inDays(`${-days}`) : '' }),
+  }));
+  const rows = report.data?.rows ?? [];
+  const actions = (
+    <>
+      {(unusedSince || hasUsage(rows)) && (
+        <Menu label={`Show: ${filter.label}`} items={filters}>
+          Show: {filter.label}
+        </Menu>
+      )}
+      {report.data && <Exports name="access" columns={{ ...CSV_COLUMNS, ...usageCsv(rows) }} report={report.data} />}
+    </>
+  );
   return (
-    <Section
-      title={title}
-      actions={report.data && <Exports name="access" columns={CSV_COLUMNS} report={report.data} />}
-    >
+    <Section title={title} actions={actions}>
       <Loaded from={report} show={show} />
     </Section>
   );

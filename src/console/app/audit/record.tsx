@@ -37,6 +37,7 @@ function show(part: Part) {
 function lookUp({ kind, id }: Mention): { name?: string; href?: string } {
   if (kind === 'policy') return { name: `policy version ${id}` };
   if (kind === 'service') return { name: id, href: can('services:read') ? `#/services/${id}` : undefined };
+  if (kind === 'recording') return { href: `#/sessions/${id}` };
   const users = kind === 'user' && can('users:read') ? read<ListUsersResponse>('/v1/user').data?.users : undefined;
   const machines = kind === 'node' ? readMachines().data : undefined;
   const user = users?.find((other) => other.id === id);

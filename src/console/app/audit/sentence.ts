@@ -47,6 +47,7 @@ export const ACTIONS: Record<string, string> = {
   'scim.user.delete': 'deprovisioned|deprovision %',
   'scim.user.update': 'updated|update %',
   'service.advertise': 'advertised|advertise %',
+  'ssh.archive': 'archived|archive %',
   'ssh.check': 'confirmed|confirm an SSH login',
   'ssh.record': 'recorded|record the SSH session of %',
   'sso.sign_in': 'signed|sign in',
@@ -58,7 +59,7 @@ export const ACTIONS: Record<string, string> = {
 
 /** Object that a record names, and that can have a page. */
 export interface Mention {
-  kind: 'node' | 'user' | 'policy' | 'service';
+  kind: 'node' | 'user' | 'policy' | 'service' | 'recording';
   id: string;
   /** Name at the time of the record, if it has one. */
   name?: string;
@@ -66,21 +67,24 @@ export interface Mention {
 
 export type Part = string | Mention;
 
-const MENTION = /\b(node|user|policy) (\d+)(?: \(([^)]*)\))?|(svc:[a-z0-9-]+)/g;
+const MENTION = /\b(node|user|policy) (\d+)(?: \(([^)]*)\))?|(svc:[a-z0-9-]+)|\brecording ([\da-f]{16}(?:\.\d+)?)/g;
 
 /** Splits a text at the objects that it names. */
 export function partsOf(text: string, record?: AuditRecord): Part[] {
   const [parts, changes]: [Part[], AuditRecord['changes']] = [[], record?.changes ?? []];
   let end = 0;
   for (const match of text.matchAll(MENTION)) {
-    const [whole, kind, id, name, service] = match;
+    const [whole, kind, id, name, service, recording] = match;
     const changeOf = (field: string) =>
       changes.find((change) => change.object === `${kind} ${id}` && change.field === field);
     const named = changeOf('name');
     // An account at an identity provider may have no name.
     const others = name === '' ? ['display name', 'email'].map(changeOf) : [];
     const names = [named?.before, name, named?.after, ...others.flatMap((other) => [other?.before, other?.after])];
-    const mention = { kind: (kind ?? 'service') as Mention['kind'], id: id ?? service };
+    const mention = {
+      kind: (kind ?? (service ? 'service' : 'recording')) as Mention['kind'],
+      id: id ?? service ?? recording,
+    };
     parts.push(text.slice(end, match.index), { ...mention, name: names.find(Boolean) });
     end = match.index + whole.length;
   }

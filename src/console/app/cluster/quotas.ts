@@ -13,6 +13,7 @@ const QUOTAS: Record<string, [string, number]> = {
   stored_bytes: ['Stored data, in MiB', MIB],
   policy_bytes: ['Size of the policy, in kB', 1000],
   audit_bytes: ['Size of the audit log, in MiB', MIB],
+  archive_bytes: ['Size of the archive, in MiB', MIB],
   changes_per_second: ['Changes per second', 1],
   relayed_bytes_per_second: ['Relayed traffic, in MB/s', 1_000_000],
 };

@@ -6,6 +6,7 @@ import { useState } from 'preact/hooks';
 import { AccessOverTime } from '../access/history';
 import { AccessReport } from '../access/report';
 import { asError, call, path } from '../api';
+import { Connections } from '../archive/connections';
 import { History } from '../audit/history';
 import { DnsOfMachine } from '../dns/profiles';
 import { DialogButton } from '../form';
@@ -89,6 +90,7 @@ function Found({ machine, all }: { machine: Machine; all: Machine[] }) {
         summary="Who could reach this node at any time in a period."
         query={{ destination: `id:${machine.id}` }}
       />
+      <Connections of={{ node: machine.id }} />
       <History target={`node ${machine.id}`} />
     </Page>
   );

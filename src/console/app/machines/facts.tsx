@@ -49,6 +49,12 @@ export function General({ machine }: Props) {
     System: device?.os && <System machine={machine} />,
     Distribution: device?.distro?.name && `${device.distro.name} ${device.distro.version}`,
     SSH: device && (device.sshEnabled ? <Copyable text={`tailscale ssh ${machine.givenName}`} /> : 'Off'),
+    Recordings: can('logs:configuration:read') && (
+      <>
+        <a href={link('sessions', { server: `id:${machine.id}` })}>Sessions on this node</a>,{' '}
+        <a href={link('sessions', { from: `id:${machine.id}` })}>sessions from it</a>
+      </>
+    ),
   };
   return (
     <Section title="Details">

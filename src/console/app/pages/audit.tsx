@@ -34,6 +34,7 @@ const AREAS = {
   Webhooks: 'webhook.',
   'Log streams': 'log_stream.',
   Reviews: 'review.',
+  Recordings: 'recording.',
   Configuration: 'config.',
   Cluster: 'cluster.',
   Replicas: 'replica.',
@@ -100,7 +101,8 @@ export function Audit() {
       title="Audit log"
       summary={
         <>
-          Who changed what. Reads are not recorded. Log streams are in the <a href="#/settings">settings</a>.
+          Who changed what. Reads are not recorded, except for playing a session. Log streams are in the{' '}
+          <a href="#/settings">settings</a>.
         </>
       }
       actions={

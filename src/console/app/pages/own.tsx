@@ -65,8 +65,17 @@ export function OwnNodes() {
         <strong>{name}:</strong> {text}
       </Notice>
     ));
-  const show = ({ nodes }: ListOwnNodesResponse) => (
+  const show = ({ nodes, logsConnections, logsInternetDestinations }: ListOwnNodesResponse) => (
     <>
+      {logsConnections && (
+        <Notice tone="plain">
+          <strong>Connections are logged.</strong> Servers and routers report when your devices connect to them, to
+          which address and port, and how much data they transfer, but not the content.{' '}
+          {logsInternetDestinations
+            ? 'Exit nodes also report the addresses that you visit on the internet.'
+            : 'Exit nodes do not report where you connect on the internet.'}
+        </Notice>
+      )}
       {nodes.map(problems)}
       <Table rows={nodes} columns={NODE_COLUMNS} id={(node) => node.id} actions={actions} empty={empty} />
     </>

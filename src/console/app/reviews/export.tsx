@@ -2,6 +2,7 @@
 
 import { Printer } from 'lucide-preact';
 import { useMemo } from 'preact/hooks';
+import { usageColumn, usageCsv } from '../access/usage';
 import { download } from '../download';
 import { live } from '../live';
 import { csvOf } from '../machines/csv';
@@ -35,6 +36,7 @@ export function exportCsv({ review, grants, items }: ReviewDetails) {
     'Open step': (item) => item.removal?.step,
     'Review finished by': () => review.finishedBy,
     'Review finished at': () => review.finishedAt,
+    ...usageCsv(items),
   };
   download(`review-${review.id}.csv`, new Blob([csvOf(columns, items)], { type: 'text/csv' }));
 }
@@ -59,6 +61,7 @@ export function Printable({ details }: { details: ReviewDetails }) {
   const columns = {
     Person: { key: (item: Item) => item.user, cell: personOf },
     Subject: (item: Item) => [grants[item.grant].subject, <small>{item.basis}</small>],
+    ...usageColumn(items),
     Decision: decisionOf,
   };
   // These tables can have 10,000 rows, and the page is redrawn every second.

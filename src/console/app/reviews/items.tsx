@@ -1,6 +1,7 @@
 // Items of an access review, and the decisions about them.
 
 import { useMemo, useState } from 'preact/hooks';
+import { usageColumn } from '../access/usage';
 import { path } from '../api';
 import { DialogButton, type DialogProps, openDialog } from '../form';
 import { change, live } from '../live';
@@ -122,6 +123,7 @@ export function Items({ details }: { details: ReviewDetails }) {
           Person: { key: (item) => item.user, cell: (item) => [canDecide(item) && checkbox(item), personOf(item)] },
           Subject: { key: (item) => grants[item.grant].subject, cell: (item) => grants[item.grant].subject },
           Access: (item) => accessOf(item, grants[item.grant]),
+          ...usageColumn(items),
           Decision: decisionOf,
         }}
         id={(item) => item.number}

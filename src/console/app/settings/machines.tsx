@@ -11,7 +11,7 @@ import { Setting, Switch, resetLabel } from './rows';
 
 const SETTINGS = '/v2/tailnet/-/settings';
 /** Has exact durations, and resets single settings. */
-const BY_KEY = '/v1/settings';
+export const BY_KEY = '/v1/settings';
 const EXPIRY = 'node.expiry';
 const AUTO_UPDATE = 'auto_update.enabled';
 
@@ -46,13 +46,15 @@ export function MachineSettings() {
 }
 
 /** Button that discards the value that was set here or through the API. An operator's limit is not such a value. */
-function Reset({ name, setting: { key, source, value, limit } }: { name: string; setting: SettingJson }) {
+export function Reset(props: { name: string; setting: SettingJson; scope?: string }) {
+  const { name, setting, scope = 'feature_settings' } = props;
+  const { key, source, value, limit } = setting;
   const dialog = () => ({
     title: `Reset ${name}`,
     content: <p>The other settings keep their values.</p>,
     ...previewed(() => [`PATCH ${BY_KEY}`, { [key]: null }]),
   });
-  return can('feature_settings') && source === 'api' && value !== limit ? (
+  return can(scope) && source === 'api' && value !== limit ? (
     <DialogButton about={`for ${name}`} dialog={dialog}>
       {resetLabel()}
     </DialogButton>

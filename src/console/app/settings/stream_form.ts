@@ -64,8 +64,21 @@ export const FORMATS: Record<string, { title: string; fields: Field[] }> = {
   },
 };
 
+export const RECORDS: Record<LogStream['records'], string> = {
+  audit: 'Audit log',
+  connections: 'Connections',
+  sessions: 'Recorded sessions',
+};
+
 export const NEW_FIELDS: Field[] = [
   { name: 'name', label: 'Name', placeholder: 'siem', hint: 'Lowercase letters, digits and hyphens.' },
+  {
+    name: 'records',
+    label: 'Records',
+    value: 'audit',
+    options: Object.entries(RECORDS),
+    hint: 'Sessions are described without their content. This cannot be changed later.',
+  },
   {
     name: 'format',
     label: 'Format',

@@ -1,4 +1,4 @@
-// Streams of the audit log to other systems.
+// Streams of the audit log, of connections and of sessions to other systems.
 
 import { Pencil, Play, Trash2 } from 'lucide-preact';
 import { path } from '../api';
@@ -11,7 +11,7 @@ import type { LogStream, ListLogStreamsResponse as Streams } from '../openapi';
 import { blame } from '../pickers';
 import { Table } from '../table';
 import { Loaded, Message, Section, Status, Time } from '../ui';
-import { NEW_FIELDS, destinationOf, fieldsOf } from './stream_form';
+import { NEW_FIELDS, RECORDS, destinationOf, fieldsOf } from './stream_form';
 
 const STREAMS = '/v1/log-stream';
 const TESTED = <p>The stream is saved only if the receiver accepts a test record.</p>;
@@ -37,6 +37,7 @@ function stateOf({ paused, failure, waitingSince }: LogStream) {
 
 const COLUMNS = {
   Stream: (stream: LogStream) => [<strong>{stream.name}</strong>, <small>{stream.summary}</small>],
+  Records: (stream: LogStream) => RECORDS[stream.records],
   State: stateOf,
   'Last record': ({ lastRecord }: LogStream) => (lastRecord === '0' ? 'None yet' : lastRecord),
   Created: (stream: LogStream) => <Time at={stream.createdAt} />,
@@ -49,7 +50,7 @@ export function LogStreams() {
   return (
     <Section
       title="Log streams"
-      summary="Send the audit log to another system. Records arrive in order, and at least once."
+      summary="Send the audit log, connections or sessions to another system. Each record arrives at least once."
       actions={can('logs:configuration') && <DialogButton dialog={create}>Create log stream</DialogButton>}
     >
       <Loaded from={read<Streams>(STREAMS)} show={show} />
@@ -61,9 +62,9 @@ const create = () => ({
   title: 'Create a log stream',
   content: TESTED,
   fields: NEW_FIELDS,
-  action({ name, ...values }: Values) {
+  action({ name, records, ...values }: Values) {
     const filled = new Set(Object.keys(values).filter((field) => values[field]));
-    return change(`POST ${STREAMS}`, { name, destination: destinationOf(only(values, filled)) }).catch(
+    return change(`POST ${STREAMS}`, { name, records, destination: destinationOf(only(values, filled)) }).catch(
       blame(({ location }) => location.split('destination.')[1] ?? false),
     );
   },

@@ -2,6 +2,7 @@
 
 import { AccessOverTime } from '../access/history';
 import { AccessReport } from '../access/report';
+import { Connections } from '../archive/connections';
 import { History } from '../audit/history';
 import { ApiKeyTable, AuthKeyTable } from '../keys/tables';
 import { EntityTable } from '../keys/lineage';
@@ -43,6 +44,7 @@ export function UserPage({ user }: { user: Person }) {
       <Created user={user} />
       <AccessReport title="What this user can reach" query={{ user: `id:${user.id}` }} />
       <AccessOverTime summary="What this user could reach at any time in a period." query={{ user: `id:${user.id}` }} />
+      <Connections of={{ user: user.id }} />
       {can('logs:configuration:read') && <History target={`user ${user.id}`} />}
     </Page>
   );
@@ -62,6 +64,9 @@ function Profile({ user }: { user: Person }) {
     Groups: user.allGroups.length > 0 ? groupChips(user.allGroups) : can('policy_file:read') && 'None',
     Activity: can('logs:configuration:read') && (
       <a href={link('audit', { actor: `user:${user.id}` })}>Changes made by this user</a>
+    ),
+    Recordings: can('logs:configuration:read') && (
+      <a href={link('sessions', { user: `id:${user.id}` })}>Sessions of this user</a>
     ),
   };
   return (
