@@ -29,7 +29,11 @@ METRIC_GROUPS = {
     "process_": "Process",
     "": "Names from headscale",
     "hydrascale_ingress_": "Funnel ingress",
+    "hydrascale_recorder_": "Recorder",
 }
+# Programs beside an official client, with the flags that confine them to loopback and to their directory. The agent
+# is not started, because it would change the connection tracking of this host.
+SIDECARS = {"ingress": ["--listen=127.0.0.1:0"], "recorder": ["--spool-dir=spool"]}
 CONFIG = """\
 server_url: http://127.0.0.1:{client}
 listen_addr: 127.0.0.1:{client}
@@ -58,23 +62,24 @@ def generate(executable):
 
 
 def observe(executable):
-    """Starts a replica and an ingress on loopback. Returns the OpenAPI documents, and the metrics of both."""
+    """Starts a replica and the sidecars on loopback. Returns the OpenAPI documents, and the metrics of all."""
     with ExitStack() as stack:
         listeners = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(6)]
-        names = ("client", "metrics", "dns", "stun", "peer", "ingress")
+        names = ("client", "metrics", "dns", "stun", "peer", "sidecar")
         ports = {name: listener.getsockname()[1] for name, listener in zip(names, listeners)}
     with tempfile.TemporaryDirectory() as directory:
         Path(directory, "config.yaml").write_text(CONFIG.format(**ports))
         replica = [executable, "--config", "config.yaml"]
-        ingress = [executable, "ingress", "--listen=127.0.0.1:0", "--tailscaled-socket=none.sock"]
-        ingress.append(f"--metrics-listen=127.0.0.1:{ports['ingress']}")
         subprocess.run([*replica, "cluster", "init"], cwd=directory, env={}, check=True, stdout=subprocess.DEVNULL)
         with running([*replica, "serve"], directory) as get:
             get(ports["client"], "/health/ready")
             openapi = [json.loads(get(ports["client"], f"/api/{version}/openapi.json")) for version in ("v1", "v2")]
             metrics = get(ports["metrics"], "/metrics")
-        with running(ingress, directory) as get:
-            return openapi, metrics + get(ports["ingress"], "/metrics")
+        for name, flags in SIDECARS.items():
+            common = ["--tailscaled-socket=none.sock", f"--metrics-listen=127.0.0.1:{ports['sidecar']}"]
+            with running([executable, name, *common, *flags], directory) as get:
+                metrics += get(ports["sidecar"], "/metrics")
+        return openapi, metrics
 
 
 @contextmanager
@@ -263,8 +268,8 @@ def metric_tables(metrics):
         title = METRIC_GROUPS[max(filter(name.startswith, METRIC_GROUPS), key=len)]
         labels = "†" if labels is None else ", ".join(f"`{label}`" for label in labels)
         groups[title].append([f"`{name}`", kind, labels, prose(help_text)])
-    page = "# Metrics\n\nA replica serves `/metrics` at `metrics_listen_addr`, and a Funnel ingress at `--metrics-listen`.\n"
-    page += "[Monitoring](../monitoring/README.md) has dashboards and alert rules. This page is generated from the metrics of a\n"
-    page += "running replica and ingress. A metric with † has labels, and appears only after its first event; its row\n"
+    page = "# Metrics\n\nA replica serves `/metrics` at `metrics_listen_addr`, and an ingress or a recorder at `--metrics-listen`.\n"
+    page += "[Monitoring](../monitoring/README.md) has dashboards and alert rules. This page is generated from the metrics of the\n"
+    page += "running programs. A metric with † has labels, and appears only after its first event; its row\n"
     page += "comes from the source code.\n\n"
     return page + "".join(f"## {title}\n\n" + table(["Metric", "Type", "Labels", "Meaning"], rows) for title, rows in groups.items())

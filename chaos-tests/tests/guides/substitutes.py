@@ -144,7 +144,7 @@ class Service:
 
 
 def systemctl(*arguments):
-    service = Service(arguments[-1])
+    service = Service(arguments[-1].removesuffix(".service"))
     match arguments[:-1]:
         case ("start",) | ("enable", "--now"):
             service.start()
