@@ -32,6 +32,8 @@ pub struct ClientOptions {
     pub scratch: PathBuf,
     /// Host of the process, on a network with sites.
     pub host: Option<Host>,
+    /// True if the client has a TUN device, instead of running in userspace mode.
+    pub has_tun: bool,
 }
 
 impl ClientOptions {
@@ -44,12 +46,20 @@ impl ClientOptions {
             user: NEXT_USER.fetch_add(1, Ordering::Relaxed),
             scratch: context.scratch().to_owned(),
             host: None,
+            has_tun: false,
         }
     }
 
     /// Makes the relay of this replica the client's home.
     pub fn home_at(self, replica: usize) -> Result<Self> {
         homes::pin(self.user, replica).map(|()| self)
+    }
+
+    /// Runs the client as an installed one: as root, with a TUN device, and alone on its host. Log it
+    /// in with `--accept-dns=false`, because all hosts share their files.
+    #[must_use]
+    pub fn with_tun(self, host: &Host) -> Self {
+        Self { user: 0, host: Some(host.clone()), has_tun: true, ..self }
     }
 
     /// Blocks the client's direct paths.
@@ -82,7 +92,13 @@ impl ClientOptions {
     /// the device of the default route, which does not exist here.
     pub(super) fn command(&self, program: &Path, home: &Path) -> Command {
         let user = self.user.to_string();
-        let mut command = Host::command_on(self.host.as_ref(), "setpriv");
+        let first = if self.has_tun { "unshare" } else { "setpriv" };
+        let mut command = Host::command_on(self.host.as_ref(), first);
+        if self.has_tun {
+            // The client looks for its device in /sys, which must therefore be that of its host.
+            let script = r#"mount -t sysfs sysfs /sys && exec setpriv "$@""#;
+            command.args(["--mount", "sh", "-c", script, "sh"]);
+        }
         command
             .args(["--reuid", &user, "--regid", &user, "--groups", &user])
             .args(["--inh-caps", "+net_admin", "--ambient-caps", "+net_admin", "--"])

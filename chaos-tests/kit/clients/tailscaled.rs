@@ -1,5 +1,5 @@
-//! The official client: `tailscaled` in userspace mode, controlled by the `tailscale` command and
-//! observed through its LocalAPI.
+//! The official client: `tailscaled`, by default in userspace mode, controlled by the `tailscale`
+//! command and observed through its LocalAPI.
 
 use std::{
     net::IpAddr,
@@ -91,8 +91,11 @@ impl Tailscaled {
     ) -> Result<Self> {
         let home = options.make_home()?;
         let mut command = options.command(&program.path().join("tailscaled"), &home);
+        let device = if options.has_tun { "tailscale0" } else { "userspace-networking" };
         command
-            .args(["--tun=userspace-networking", "--verbose=1", SOCKET])
+            .args(["--tun", device, "--verbose=1", SOCKET])
+            // It needs no program, unlike iptables.
+            .env("TS_DEBUG_FIREWALL_MODE", "nftables")
             .arg(format!("--port={}", PORT_BASE + options.user))
             .arg(format!("--socks5-server={}", proxy_address(options)))
             .env("TS_DEBUG_ACME_DIRECTORY_URL", format!("https://{ACME_ADDRESS}/dir"))

@@ -37,6 +37,8 @@ for dir in etc usr; do
 done
 for dir in /home /root /run; do mount -t tmpfs -o mode=755 tmpfs $dir; done
 mount -t tmpfs tmpfs /tmp
+# A client in TUN mode looks for its device there.
+mount -t sysfs sysfs /sys
 for library in $libraries; do
   [ -e "$library" ] || bind /opt/library "$library"
   ln -sf "$library" /usr/lib
@@ -47,6 +49,8 @@ echo 'nameserver 127.0.0.1' >/etc/resolv.conf
 touch /opt/shared/trusted.crt
 ln -sf /opt/shared/trusted.crt /etc/ssl/certs/ca-certificates.crt
 rm -rf /etc/{hydrascale,headscale} /usr/{,local/}bin/{hydrascale,headscale}
+# Container images forbid all restarts of services with this file, which a real host does not have.
+rm -f /usr/sbin/policy-rc.d
 for program in apt-get make scp systemctl; do
   install /opt/repository/chaos-tests/tests/guides/substitutes.py /opt/bin/$program
 done
