@@ -6,14 +6,15 @@ const { administer, createKey } = require('./fixture');
 const { check } = require('./pages');
 
 module.exports = async ({ open }) => {
-  const [admin, plays] = [await open(), []];
+  const [reader, admin, plays] = [await open(), await open(), []];
   const { page } = admin;
   page.on('request', (request) => request.url().endsWith('/cast') && plays.push(request.url()));
-  await admin.signIn(await createKey());
-  await findSession(admin);
-  await admin.see('Playing a recording requires the scope recordings:read');
-  const session = page.url();
-  await admin.followLinkCommand(await admin.linkCommand());
+  await reader.signIn(await createKey());
+  await findSession(reader);
+  await reader.see('Playing a recording requires the scope recordings:read');
+  const [session, command] = [reader.page.url(), await reader.linkCommand()];
+  await reader.page.close();
+  await admin.followLinkCommand(command);
   await page.goto(session);
   await check(admin, 'session', [/alice on server .*Replay this session .*Local user deploy/]);
   assert.deepEqual(plays, []);
@@ -37,7 +38,7 @@ module.exports = async ({ open }) => {
   );
   assert.equal(plays.length, 1);
   await admin.visit('audit?action=recording.play');
-  await admin.see(/ played /);
+  await admin.see(/recording [\da-f]{16}/);
 };
 
 /** Searches in vain, and then follows the links of the server and of the person. */
@@ -58,7 +59,7 @@ async function findSession(admin) {
     await follow(link);
     await admin.seeRow('alice', 'from laptop', 'server', 'deploy');
   }
-  await admin.page.locator('td[data-name=Started] a').click();
+  await admin.page.getByRole('link', { name: 'Open the session' }).click();
 }
 
 /** The player has neither the origin nor the key of the console. */

@@ -55,6 +55,12 @@ const COLUMNS = {
   },
 };
 
+const open = ({ id }: Recording) => (
+  <a class="button" href={sessionLink(id)} aria-label={`Open the session ${id}`}>
+    Open
+  </a>
+);
+
 const complete = (valueOf: (name: string) => string): Values =>
   Object.fromEntries(FIELDS.map(({ name }) => [name, valueOf(name)]));
 
@@ -89,7 +95,7 @@ function List() {
   const show = ({ recordings, hasMore, warnings }: Found) => (
     <>
       <Warnings texts={warnings.map(withLocalTimes)} />
-      <Table rows={recordings} columns={COLUMNS} id={(recording) => recording.id} empty={empty} />
+      <Table rows={recordings} columns={COLUMNS} id={(recording) => recording.id} actions={open} empty={empty} />
       {hasMore && <p class="quiet">These are the newest {LIMIT} sessions. Use the filters to find older ones.</p>}
     </>
   );
