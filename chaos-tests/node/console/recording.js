@@ -38,7 +38,7 @@ module.exports = async ({ open }) => {
   );
   assert.equal(plays.length, 1);
   await admin.visit('audit?action=recording.play');
-  await admin.see(/recording [\da-f]{16}/);
+  await admin.see(/played recording [\da-f]{16}/);
 };
 
 /** Searches in vain, and then follows the links of the server and of the person. */

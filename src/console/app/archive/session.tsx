@@ -148,11 +148,7 @@ function About({ details: { recording, parts, auditRecord } }: { details: Detail
     ID: <Copyable text={recording.id} />,
     Recorder: recording.recorder,
     Size: size(recording.bytes),
-    'SHA-256': (
-      <span class="shortened">
-        <Copyable text={recording.sha256} />
-      </span>
-    ),
+    'SHA-256': <Copyable text={recording.sha256} />,
     'Audit record': auditRecord ? (
       <a href={link('audit', { record: auditRecord })}>Record {auditRecord}</a>
     ) : (

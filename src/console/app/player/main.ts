@@ -6,6 +6,8 @@ import { type Player, create } from 'asciinema-player';
 import { cleanCast } from './cast';
 
 const IDLE_SECONDS_MAX = 2;
+/** The same as for code in the console. */
+const FONTS = "ui-monospace, 'SF Mono', Consolas, 'Liberation Mono', monospace";
 
 let player: Player | undefined;
 
@@ -18,5 +20,6 @@ addEventListener('message', ({ source, data }) => {
     fit: 'both',
     idleTimeLimit: IDLE_SECONDS_MAX,
     speed: data.speed,
+    terminalFontFamily: FONTS,
   });
 });
