@@ -11,8 +11,19 @@ const WEB = party('301', 'web', '', '', ['tag:prod-web']);
 
 function recordings() {
   const recording = (id, source, hours, more) => ({
-    ...{ id, part: 1, source, server: GATEWAY, localUser: 'root', container: '', command: '', recorder: 'recorder-1' },
-    ...{ started: ago(hours), ended: ago(hours - 0.21), ending: 'complete', bytes: 48_000, sha256: 'ab12'.repeat(16) },
+    id,
+    part: 1,
+    source,
+    server: GATEWAY,
+    localUser: 'root',
+    container: '',
+    command: '',
+    recorder: 'recorder-1',
+    started: ago(hours),
+    ended: ago(hours - 0.21),
+    ending: 'complete',
+    bytes: 48_000,
+    sha256: 'ab12'.repeat(16),
     ...more,
   });
   return [
@@ -24,8 +35,18 @@ function recordings() {
 
 function connections() {
   const row = (source, destination, protocol, port, more) => ({
-    ...{ source, reporter: GATEWAY, destination, protocol, port, first: ago(90), last: ago(2) },
-    ...{ connections: 1204, bytesSent: 1_500_000, bytesReceived: 48e6, perPeer: false, ...more },
+    source,
+    reporter: GATEWAY,
+    destination,
+    protocol,
+    port,
+    first: ago(90),
+    last: ago(2),
+    connections: 1204,
+    bytesSent: 1_500_000,
+    bytesReceived: 48e6,
+    perPeer: false,
+    ...more,
   });
   const rows = [
     row(LAPTOP, 'gateway', 'tcp', 443),
@@ -38,8 +59,13 @@ function connections() {
 function status() {
   const agent = { nodeId: '302', node: 'gateway', lastReport: ago(0), completeSince: ago(200) };
   return {
-    ...{ inBucket: false, usedBytes: 5 << 20, maxBytes: 1 << 30, maxAgeMs: 4320 * HOUR_MS, warnings: [] },
-    ...{ logsConnections: true, logsInternetDestinations: false },
+    inBucket: false,
+    usedBytes: 5 << 20,
+    maxBytes: 1 << 30,
+    maxAgeMs: 4320 * HOUR_MS,
+    warnings: [],
+    logsConnections: true,
+    logsInternetDestinations: false,
     agents: [{ ...agent, perPeer: false, hiddenPorts: [22] }],
   };
 }
