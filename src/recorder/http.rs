@@ -27,7 +27,7 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::io::BufReader;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::failure::Failure;
 use crate::recording::Sender;
@@ -42,6 +42,10 @@ pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// living one has given up, because it has had no acknowledgement for 30 s.
 const PROBE_INTERVAL: Duration = Duration::from_secs(15);
 const PROBES: u32 = 3;
+/// While the disk holds a session up, its last acknowledgement is repeated at this interval, for a
+/// limited time. A busy disk thus closes no session, and a dead one does after two minutes.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(10);
+const STALL_MAX: Duration = Duration::from_secs(90);
 /// Unread bytes of a connection. This allows 2.5 MB/s at a round-trip time of 100 ms.
 const WINDOW_BYTES: u32 = 256 << 10;
 /// Maximum size of a request head, and of the buffer of HTTP/1.1.
@@ -181,16 +185,7 @@ impl Connection {
         let mut progress = self.start(request)?;
         wait_for(&mut progress, |now| *now != Progress::Starting).await?;
         progress.mark_changed();
-        // A sender that reads slowly misses acknowledgements, but never the last frame.
-        let frames = stream::unfold(progress, async |mut progress| {
-            progress.changed().await.ok()?;
-            let frame = match *progress.borrow_and_update() {
-                Progress::Starting => json!({"ack": 0}),
-                Progress::Stored(bytes) | Progress::Complete(bytes) => json!({"ack": bytes}),
-                Progress::Failed(reason) => json!({"error": reason.to_string()}),
-            };
-            Some((Ok::<_, Infallible>(format!("{frame}\n")), progress))
-        });
+        let frames = stream::unfold(Frames { progress, changed_at: Instant::now() }, Frames::next);
         Ok(Body::from_stream(frames).into_response())
     }
 
@@ -207,6 +202,33 @@ impl Connection {
             drop(open);
         });
         Ok(receiver)
+    }
+}
+
+/// Body of a response of version 2. A sender that reads slowly misses acknowledgements, but never
+/// the last frame.
+struct Frames {
+    progress: watch::Receiver<Progress>,
+    changed_at: Instant,
+}
+
+impl Frames {
+    async fn next(mut self) -> Option<(Result<String, Infallible>, Self)> {
+        let may_repeat = self.changed_at.elapsed() < STALL_MAX;
+        tokio::select! {
+            changed = self.progress.changed() => {
+                changed.ok()?;
+                self.changed_at = Instant::now();
+            }
+            () = sleep(REPEAT_INTERVAL), if may_repeat => {}
+        }
+        let progress = *self.progress.borrow_and_update();
+        let frame = match progress {
+            Progress::Starting => json!({"ack": 0}),
+            Progress::Stored(bytes) | Progress::Complete(bytes) => json!({"ack": bytes}),
+            Progress::Failed(reason) => json!({"error": reason.to_string()}),
+        };
+        Some((Ok(format!("{frame}\n")), self))
     }
 }
 

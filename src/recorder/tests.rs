@@ -93,6 +93,25 @@ async fn an_idle_session_gets_acknowledgements_and_one_without_a_header_is_close
 }
 
 #[tokio::test]
+async fn a_slow_sync_delays_the_acknowledgement_of_new_bytes_but_keeps_the_session() {
+    let setup = Setup::start("").await;
+    let syncs = &setup.recorder.syncs;
+    let busy = syncs.acquire_many(syncs.available_permits().try_into().unwrap()).await.unwrap();
+    let mut session = setup.session(7).await;
+    session.expect_ack(0).await;
+    session.send(HEADER);
+    until(|| setup.recorder.metrics.received.get() > 0).await;
+    for _ in 0..4 {
+        tokio::time::pause();
+        tokio::time::advance(std::time::Duration::from_secs(11)).await;
+        tokio::time::resume();
+        session.expect_ack(0).await;
+    }
+    drop(busy);
+    session.expect_ack(HEADER.len()).await;
+}
+
+#[tokio::test]
 async fn a_session_that_breaks_off_keeps_its_complete_lines() {
     let setup = Setup::start("").await;
     for reset in [Some(Reason::CANCEL), Some(Reason::NO_ERROR), None] {
