@@ -7,6 +7,7 @@
 
 mod access;
 mod api;
+mod archive;
 mod audit;
 pub(crate) mod backup;
 mod daily_jobs;
@@ -67,6 +68,8 @@ fn hooks() -> Hooks {
         serve: |config: Config| anyhow::bail!("serves {}", config.server_url),
         demo: |args: DemoArgs, _| anyhow::bail!("shows {} replicas", args.replicas),
         ingress: |_| Ok(()),
+        recorder: |_| Ok(()),
+        agent: |_| Ok(()),
     }
 }
 

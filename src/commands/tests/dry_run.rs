@@ -22,6 +22,7 @@ const POLICY: &str = r#"{"groups": {"group:prod": []}, "tagOwners": {"tag:ci": [
 /// Commands that concern the cluster or this host, wait for a browser, a client or a receiver, or
 /// send raw requests.
 const OTHER_COMMANDS: &[&str] = &[
+    "agent",
     "api ",
     "audit streams create",
     "audit verify",
@@ -42,7 +43,9 @@ const OTHER_COMMANDS: &[&str] = &[
     "oidc remove",
     "oidc set",
     "oidc test",
+    "recorder",
     "serve",
+    "sessions export",
     "setup",
     "stun",
     "tailnets export",

@@ -26,8 +26,16 @@ const OFFLINE: [&str; 5] =
     ["backup drill", "backup restore", "backup list", "cluster init", "config migrate"];
 /// Commands that need a signed-in user; `access.rs` runs their examples.
 const PERSONAL: [&str; 3] = ["access request", "access approve", "access deny"];
-/// Commands that need a reviewer or a receiver; `reviews.rs` and `streams.rs` run all their examples.
-const IN_SEQUENCE: [&str; 3] = ["access reviews", "audit streams", "audit verify --bucket"];
+/// Commands that need a reviewer, a receiver or a recording; `reviews.rs`, `streams.rs` and
+/// `archive.rs` run all their examples.
+const IN_SEQUENCE: [&str; 6] = [
+    "access reviews",
+    "audit streams",
+    "audit verify --bucket",
+    "sessions export",
+    "sessions play",
+    "sessions show",
+];
 /// The only example that no test can run: clients for Linux collect no socket statistics.
 const UNSUPPORTED: &str = "debug sockstats laptop";
 
@@ -37,6 +45,7 @@ const PENDING_SSH_LOGIN: &str = "hskey-authreq-aaaaaaaaaaaaaaaaaaaaaaaa";
 /// Commands that run before the examples of other commands. A prefix stands for its first example.
 const PREPARATIONS: &[(&str, &[&str])] = &[
     ("access grant", &["access shorten", "access revoke"]),
+    ("settings set connection_logs.enabled true", &["access report --unused"]),
     ("apikeys create", &["apikeys"]),
     ("cluster join-token create", &["cluster join-token"]),
     ("dns add", &["dns delete"]),
@@ -118,6 +127,10 @@ fn run_example(replica: &Replica, example: &str) -> Result<String, String> {
     let mut line = words.collect::<Result<Vec<_>, _>>()?.join(" ");
     if is_example_of(&["auth approve"], example) {
         line = line.replace(PENDING_LOGIN, PENDING_SSH_LOGIN);
+    }
+    // The archive is on the log's clock. The last --since counts.
+    if is_example_of(&["connections list", "sessions list"], example) {
+        line += " --since 2025-06-01";
     }
     // The last --wait counts, so a failure does not take minutes.
     let wait = if line.contains("--wait") || line == "cluster leave" { "--wait 0s" } else { "" };

@@ -70,6 +70,7 @@ const OTHER_FILES: &[&str] = &[
     // They write the file.
     "export",
     "generate",
+    "sessions export",
     "tailnets export",
     // It changes the host. It passes its files to the settings.
     "setup",

@@ -19,7 +19,7 @@ use tokio::runtime::Runtime;
 use super::{call, environment, mask, serve, start_replica};
 
 /// Groups of commands that have one form.
-const ONE_FORM: [&str; 25] = [
+const ONE_FORM: [&str; 29] = [
     "keys",
     "tailnets",
     "access",
@@ -27,6 +27,10 @@ const ONE_FORM: [&str; 25] = [
     "reservations",
     "import",
     "ingress",
+    "agent",
+    "recorder",
+    "connections",
+    "sessions",
     "export",
     "serve",
     "setup",

@@ -77,6 +77,7 @@ fn the_examples_of_streams_succeed() {
     }
     let list = run(&replica, "audit streams list").unwrap();
     assert!(list.contains("s3://audit-copy/vpn") && !list.contains("siem"), "{list}");
+    assert!(list.contains("flows | connections"), "{list}");
 }
 
 #[test]

@@ -18,7 +18,7 @@ const TARGET_VERBS: [&str; 7] =
 /// Commands whose second argument narrows the first one.
 const ONE_TARGET: [&str; 1] = ["services approve"];
 /// Flags for a length of time without a fixed start, which a date cannot express.
-const LENGTHS: [&str; 4] = ["for", "max", "to", "wait"];
+const LENGTHS: [&str; 5] = ["for", "idle-limit", "max", "to", "wait"];
 
 /// Fails with the problems that `check` finds in all listed commands.
 fn check_tree(check: impl Fn(&str, &Command) -> Vec<String>) {
@@ -81,7 +81,11 @@ fn every_verb_with_a_target_takes_several_names() {
 
 #[test]
 fn every_time_argument_has_the_same_syntax() {
-    check_tree(|_, command| {
+    check_tree(|path, command| {
+        // Services have short periods, in the syntax of the configuration file.
+        if matches!(path, "agent" | "recorder") {
+            return Vec::new();
+        }
         let refused = command.get_arguments().filter(|arg| is_time(arg) && !has_time_syntax(arg));
         refused.map(|arg| format!("{} needs a parser from time.rs", arg.get_id())).collect()
     });

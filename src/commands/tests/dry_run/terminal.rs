@@ -58,6 +58,18 @@ impl Terminal {
         writeln!(self.0.stdin.as_mut().unwrap(), "{answer}").unwrap();
     }
 
+    /// Presses Ctrl-C once the command has printed a text.
+    pub(in crate::tests) fn interrupt_after(&mut self, text: &str) {
+        let output = self.0.stdout.as_mut().unwrap();
+        let mut screen = Vec::new();
+        let mut byte = [0];
+        while !screen.ends_with(text.as_bytes()) {
+            output.read_exact(&mut byte).unwrap();
+            screen.extend(byte);
+        }
+        self.0.stdin.as_mut().unwrap().write_all(b"\x03").unwrap();
+    }
+
     /// Checks that the command succeeds without another question.
     pub(in crate::tests) fn expect_result(mut self, text: &str) {
         let screen = self.read();
