@@ -25,10 +25,12 @@ BENCH_TOOLS = namespace $(foreach row,$(or $(ROW),default),$(BENCH_TOOLS_$(row))
 
 .PHONY: bench
 bench: setup-build
-# A year of changes needs an injected clock, so this row runs on the state machine, without a cluster.
+# Months of changes or records need an injected clock, so these two rows run without a cluster.
 ifeq ($(ROW),history)
 	@$(STAGE) bench-build $(PROFILE_BUILD) --bin history-bench
 	@$(STAGE) bench $(CARGO_TARGET_DIR)/$(PROFILE_DIR)/history-bench
+else ifeq ($(ROW),archive)
+	@$(STAGE) bench cargo test --locked $(if $(filter release,$(PROFILE_DIR)),--release) -p hydrascale-archive -- --ignored --nocapture
 else
 	@$(STAGE) tools .ci/tools $(sort $(BENCH_TOOLS))
 	@$(STAGE) bench-build $(PROFILE_BUILD) --bin hs-bench --bin hs-load

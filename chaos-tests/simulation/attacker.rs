@@ -5,6 +5,7 @@
 
 mod accounts;
 mod administrator;
+mod archive;
 mod arguments;
 mod credentials;
 mod decisions;

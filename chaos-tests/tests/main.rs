@@ -2,6 +2,7 @@
 
 #![allow(missing_docs, reason = "a test")]
 
+mod archive;
 mod balancer;
 mod bucket;
 mod console;
@@ -75,10 +76,13 @@ fn main() -> ExitCode {
         security::group(),
         sso::group(),
         streams::group(),
+        archive::group(),
         tailnet::group(),
         tailnets::group(),
         tailscaled::group(),
         tailscaled::measurements(),
+        tailscaled::agent_measurements(),
+        tailscaled::recorder_measurements(),
         upgrade::group(),
     ])
 }

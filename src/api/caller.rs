@@ -294,7 +294,9 @@ mod tests {
         for scope in names.flat_map(|name| [name.to_owned(), format!("{name}:read")]) {
             let needed = Rights::of_scope(&scope).unwrap();
             let remedy = role_remedy(needed);
-            let needs_key = scope.starts_with("cluster:secrets") || scope.starts_with("tailnets");
+            let needs_key = ["cluster:secrets", "tailnets", "recordings"]
+                .iter()
+                .any(|name| scope.starts_with(name));
             assert_eq!(remedy.contains(&format!("--scope {scope}`")), needs_key, "{remedy}");
             for (name, role) in ROLES {
                 let is_named = remedy.split([' ', ',']).any(|word| word == name);

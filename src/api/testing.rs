@@ -5,6 +5,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::{Method, Request, Response};
+use hydrascale_archive::Archive;
 use hydrascale_cluster::testing::{Start as _, Tailnet};
 use hydrascale_cluster::{Cluster, LocalControl};
 use hydrascale_config::{OidcConfig, PolicyMode};
@@ -40,6 +41,8 @@ pub struct TestTailnet {
     /// Settings of single sign-on.
     pub oidc: OidcConfig,
     pub(crate) webhooks: WebhookOptions,
+    /// Archive in memory, which a fork shares.
+    pub archive: Archive,
     devices: u8,
 }
 
@@ -58,6 +61,7 @@ impl TestTailnet {
             policy_mode: self.policy_mode,
             oidc: self.oidc.clone(),
             webhooks: self.webhooks.clone(),
+            archive: self.archive.clone(),
             devices: self.devices,
             ..Self::on(control.handle(ReplicaId(1)), control)
         }
@@ -84,6 +88,7 @@ impl TestTailnet {
             policy_mode: PolicyMode::Database,
             oidc: OidcConfig::default(),
             webhooks: WebhookOptions::for_tests(),
+            archive: Archive::in_memory(WebhookOptions::for_tests().noise_key),
             devices: 0,
         }
     }
@@ -106,6 +111,7 @@ impl TestTailnet {
         ApiState {
             access,
             clock,
+            archive: self.archive.clone(),
             oidc: self.oidc.clone().into(),
             ..ApiState::remote(
                 &self.cluster,

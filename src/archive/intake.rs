@@ -27,8 +27,8 @@ use self::batches::Pending;
 use self::limits::Limits;
 use crate::{Archive, Error, TailnetArchive};
 
-/// Time in which the body of an upload must arrive.
-const BODY_TIMEOUT: Duration = Duration::from_mins(2);
+/// Time in which the body of an upload must arrive; less than the server allows for any request.
+const BODY_TIMEOUT: Duration = Duration::from_secs(40);
 /// Number of uploads of a tailnet that are decoded at a time, which bounds their memory.
 const DECODERS_MAX: usize = 2;
 /// Number of reports that can wait for the next write.
@@ -45,9 +45,9 @@ pub struct Intake {
 
 /// Response to an upload that was not stored.
 #[derive(Clone, Debug)]
-struct Refusal {
-    status: StatusCode,
-    reason: String,
+pub(crate) struct Refusal {
+    pub(crate) status: StatusCode,
+    pub(crate) reason: String,
     wait: Option<Duration>,
 }
 

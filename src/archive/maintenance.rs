@@ -178,7 +178,10 @@ impl<'a> Round<'a> {
         };
         let tailnet = self.archive.open(state, &self.cluster.running_time(), now)?;
         tailnet.trim_queues().await?;
-        tailnet.compact(inbox).await
+        let objects = inbox.len();
+        tailnet.compact(inbox).await?;
+        tracing::debug!(objects, tailnet.id = tailnet.state.id().0, "inbox compacted");
+        Ok(())
     }
 
     async fn report(&self, failure: Option<Error>) {

@@ -47,6 +47,7 @@ impl Config {
             .into_iter()
             .chain(self.shared_values())
             .chain(leader_zone.map(|zone| ("cluster.preferred_leader_zone", json!(zone))))
+            .chain(self.archive.url.as_ref().map(|url| ("archive.url", json!(url))))
             .chain(floating.map(|address| ("floating_address", json!(address))))
             .chain(proxy_secret.map(|start| ("proxy_protocol.members_secret", json!(start))))
             .map(|(key, value)| (key.to_owned(), value));
@@ -148,7 +149,6 @@ impl Config {
             ("derp.urls", json!(origins)),
             ("derp.paths", json!(paths.len())),
             ("derp.update_frequency", json!(self.derp_sources.update_interval)),
-            ("archive.url", json!(self.archive.url)),
             ("audit.max_age", json!(self.audit.retention.age_max)),
             ("audit.max_size_mib", json!(self.audit.retention.bytes_max)),
             ("policy.mode", json!(self.policy.mode)),

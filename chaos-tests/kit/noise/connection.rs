@@ -226,7 +226,8 @@ impl Connection {
         fields
     }
 
-    async fn post(&mut self, path: &str, body: &Value) -> Result<Vec<u8>> {
+    /// Sends a request, and returns the body of a successful response.
+    pub async fn post(&mut self, path: &str, body: &Value) -> Result<Vec<u8>> {
         let mut answer = self.request(path, body).await?;
         read_all(&mut answer).await
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use axum::body::{Body, to_bytes};
 use axum::http::Request;
+use hydrascale_archive::Archive;
 use hydrascale_cluster::testing::{Start as _, Tailnet, op};
 use hydrascale_cluster::{
     Cluster, JOBS, JobInput, LocalControl, ProposeError, spawn_route_approval,
@@ -68,6 +69,10 @@ impl Replica {
 
     pub(super) fn state(&self) -> Arc<State> {
         self.cluster.state()
+    }
+
+    pub(super) const fn archive(&self) -> &Archive {
+        &self.services.archive
     }
 
     pub(super) fn now(&self) -> Timestamp {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use hydrascale_api::ApiState;
+use hydrascale_archive::Archive;
 use hydrascale_cluster::Cluster;
 use hydrascale_config::PolicyMode;
 use hydrascale_control::in_memory::{self, Identity};
@@ -31,6 +32,7 @@ const BUFFER: usize = 16 * 1024;
 pub(crate) struct Services {
     connections: mpsc::Sender<(DuplexStream, Identity)>,
     pub(crate) api: Router,
+    pub(crate) archive: Archive,
 }
 
 impl Services {
@@ -39,7 +41,7 @@ impl Services {
         let streams = MapStreams::new(cluster.clone(), config().into(), cluster.clock());
         let mode = PolicyMode::Database.into();
         let webhooks = WebhookOptions::for_tests();
-        let api = hydrascale_api::router(ApiState::remote(cluster, &streams, mode, &webhooks));
+        let api = ApiState::remote(cluster, &streams, mode, &webhooks);
         let options = ControlOptions {
             clock: Clock::new(cluster.clock()),
             ..ControlOptions::new("https://net.example.com", VersionInfo::default())
@@ -56,7 +58,7 @@ impl Services {
             };
             world::violation(fault);
         });
-        Self { connections, api }
+        Self { connections, archive: api.archive.clone(), api: hydrascale_api::router(api) }
     }
 
     /// Opens a connection to the client port; `None` if it is refused.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use futures::{Stream, stream};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -22,6 +23,10 @@ impl MessageHandler for ChannelHandler {
     fn open(&self, from: ReplicaId) -> Box<dyn MessageSink> {
         let received = self.0.clone();
         Box::new(ChannelSink { from, received })
+    }
+
+    fn answer(&self, question: Bytes) -> Option<BoxFuture<'static, Bytes>> {
+        Some(Box::pin(async move { question.slice(1..) }))
     }
 }
 
@@ -50,6 +55,16 @@ async fn messages_arrive_in_order_and_tell_their_sender() {
         let (sender, message) = arrived.recv().await.unwrap();
         assert_eq!((sender, message), (from.id(), Bytes::from_static(expected.as_bytes())));
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_large_question_is_answered_once_the_receiver_has_a_handler() {
+    let cluster = TestCluster::three().await;
+    let (from, to) = (cluster.replicas[0].replica(), &cluster.replicas[1]);
+    let ask = async || timeout(TIMEOUT, from.ask(to.id(), vec![7; 7 << 20].into())).await.unwrap();
+    assert!(ask().await.is_err());
+    assert!(to.replica().set_message_handler(Arc::new(ChannelHandler(mpsc::channel(1).0))));
+    assert_eq!(ask().await.unwrap().len(), (7 << 20) - 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

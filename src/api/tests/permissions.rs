@@ -35,7 +35,7 @@ async fn every_route_needs_exactly_its_permission() {
         let scoped = local_key(&tailnet, scopes).await;
         assert_eq!(status(&tailnet, &member, &request).await, 403, "{request}");
         let is_refused = status(&tailnet, &auditor, &request).await == 403;
-        let is_of_operators = need.rights().within(Rights::write(Area::Tailnets)) != Rights::NONE;
+        let is_of_operators = need.rights().within(Rights::write(Area::Secrets)) != Rights::NONE;
         // The rights for an undo depend on its body.
         let needs_write = need.has_effect() && route.action != "audit.undo";
         assert_eq!(is_refused, needs_write || is_of_operators, "{request}");

@@ -97,7 +97,7 @@ async fn set(mut call: Call, [_, log_type]: Path<2>, body: LogStreaming) -> ApiR
 }
 
 async fn delete(call: Call, [_, log_type]: Path<2>, body: NoBody) -> ApiResult<Empty> {
-    let name = find(&call.state(), &log_type)?.name.clone();
+    let name = find(&call.state_for([]), &log_type)?.name.clone();
     log_streams::delete(call, [name], body).await
 }
 

@@ -68,6 +68,7 @@ async fn no_list_is_null() {
         let path = route
             .path
             .replace("{tailnet}", "-")
+            .replace("{type}", "configuration")
             .replace("{id}", "1")
             .replace("{name}", "svc:web")
             .replace("{organization}", "-");

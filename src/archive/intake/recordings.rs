@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use axum::body::Body;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use data_encoding::HEXLOWER;
@@ -36,6 +37,15 @@ impl Intake {
     pub(super) async fn take_recording(&self, request: Request) -> Result<RecordingReply, Refusal> {
         let (head, body) = request.into_parts();
         let (state, recorder) = self.authenticate(&head.headers).await?;
+        self.store_recording(state, recorder, body).await
+    }
+
+    pub(crate) async fn store_recording(
+        &self,
+        state: Arc<State>,
+        recorder: Arc<Node>,
+        body: Body,
+    ) -> Result<RecordingReply, Refusal> {
         self.limits.take_request(Upload::Recording, recorder.id)?;
         if !self.cluster.policy(&state).await.is_recorder(&recorder.tags) {
             let reason = "this node is no recorder; give it a tag that a rule of the policy names under \"recorder\"";

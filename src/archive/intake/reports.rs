@@ -5,10 +5,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::body::Body;
 use axum::extract::Request;
 use axum::http::StatusCode;
 use hydrascale_peer_proto::archive::v1::{self as pb, Entries, Party, Target};
-use hydrascale_state::{PastNode, PastNodes, State};
+use hydrascale_state::{Node, PastNode, PastNodes, State};
 use hydrascale_types::uploads::{
     FLOWS_MAX, Flow, REPORTS_BYTES_MAX, REPORTS_MAX, Report, Reports, ReportsReply, VIEW_ITEMS_MAX,
 };
@@ -30,6 +31,15 @@ impl Intake {
     pub(super) async fn take_reports(&self, request: Request) -> Result<ReportsReply, Refusal> {
         let (head, body) = request.into_parts();
         let (state, node) = self.authenticate(&head.headers).await?;
+        self.store_reports(state, &node, body).await
+    }
+
+    pub(crate) async fn store_reports(
+        &self,
+        state: Arc<State>,
+        node: &Node,
+        body: Body,
+    ) -> Result<ReportsReply, Refusal> {
         self.limits.take_request(Upload::Reports, node.id)?;
         let Some(settings) = state.settings().filter(|settings| settings.connection_logs) else {
             let reason = "connection logs are off; turn them on with `hydrascale settings set connection_logs.enabled true`";

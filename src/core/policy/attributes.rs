@@ -63,7 +63,7 @@ pub(super) fn harm(name: &str) -> Option<&'static str> {
     if name == AUDIT_LOGS {
         return Some(
             "a client that does not upload logs turns itself off when it gets this attribute, and \
-             stays off until someone runs `tailscale up` on it; this server collects no flow logs",
+             stays off until someone runs `tailscale up` on it; use `hydrascale agent` to log connections",
         );
     }
     name.contains(needs_escape).then_some(ESCAPED_NAME)

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::Bytes;
 use axum::http::{HeaderMap, StatusCode, Uri};
+use hydrascale_archive::Archive;
+use hydrascale_archive::testing::Senders;
 use hydrascale_cluster::testing::{Start as _, Tailnet, op};
 use hydrascale_cluster::{Cluster, LocalControl};
 use hydrascale_net::clock::Clock;
@@ -19,6 +21,37 @@ use super::*;
 use crate::{Destinations, WebhookOptions};
 
 const NOW: Timestamp = Timestamp::from_unix_ms(1_700_000_000_250);
+
+#[tokio::test]
+async fn a_stream_of_connections_gets_each_flow_in_order_and_a_notice_of_losses() {
+    let mut server = Server::start(|_| (200, String::new())).await;
+    let logs = op::change_setting("connection_logs.enabled", Some(1));
+    let (cluster, control) = Tailnet::builder().user("ann").nodes(2).with(logs).start().await;
+    let encrypted = WebhookOptions::for_tests()
+        .encrypt_destination(&cluster.state(), &server.destination("json"));
+    let (name, records) = ("flows".to_owned(), StreamRecords::Connections.into());
+    let put = PutLogStream {
+        name,
+        records,
+        encrypted_destination: encrypted.unwrap(),
+        summary: String::new(),
+    };
+    cluster.ok(put).await;
+    let senders = Senders::new(&start(&cluster, &control), &cluster);
+    let mut report =
+        senders.report(Duration::ZERO, (1..=1500).map(|port| senders.flow(1, 2, port)).collect());
+    report.has_losses = true;
+    senders.send(2, vec![report]).await.unwrap();
+
+    let mut lines = Vec::new();
+    while lines.len() < 1501 {
+        lines.extend(server.requests.recv().await.unwrap().lines);
+    }
+    assert_eq!((&lines[0]["notice"], &lines[0]["nodeId"]), (&json!("gap"), &json!("2")));
+    let to = senders.address(2);
+    assert!((1..).zip(&lines[1..]).all(|(port, line)| line["dst"] == format!("{to}:{port}")));
+    assert_eq!((&lines[1]["srcNode"]["user"], &lines[1]["txBytes"]), (&json!("ann"), &json!(100)));
+}
 
 #[tokio::test]
 async fn each_format_has_its_path_its_credentials_and_its_envelope() {
@@ -279,19 +312,15 @@ async fn record(cluster: &Cluster, targets: &[&str]) {
     cluster.ok(RecordAudit { entries: targets.iter().map(entry).collect() }).await;
 }
 
-fn start(cluster: &Cluster, control: &LocalControl) {
+fn start(cluster: &Cluster, control: &LocalControl) -> Archive {
     let options = WebhookOptions { destinations: loopback(), ..WebhookOptions::for_tests() };
+    let archive = Archive::in_memory(Arc::clone(&options.noise_key));
     let control = control.clone();
     let clock = Clock::new(move || control.now());
+    let domain = String::new().into();
     tokio::spawn(
-        Delivery::new(
-            cluster.clone(),
-            options.clone(),
-            hydrascale_archive::Archive::in_memory(options.noise_key),
-            String::new(),
-            String::new().into(),
-            clock,
-        )
-        .run(),
+        Delivery::new(cluster.clone(), options, archive.clone(), String::new(), domain, clock)
+            .run(),
     );
+    archive
 }

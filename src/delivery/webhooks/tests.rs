@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, pending, ready};
+use hydrascale_archive::Archive;
 use hydrascale_cluster::testing::{Start as _, Tailnet, op};
 use hydrascale_cluster::{Cluster, LocalControl};
 use hydrascale_net::clock::Clock;
@@ -264,9 +265,7 @@ impl Senders {
         let replicas = [cluster.clone(), join(2).await, join(3).await].map(|cluster| {
             let control = control.clone();
             let delivery = Delivery {
-                archive: hydrascale_archive::Archive::in_memory(Arc::new(
-                    hydrascale_cluster::raw_noise_key,
-                )),
+                archive: Archive::in_memory(Arc::new(hydrascale_cluster::raw_noise_key)),
                 cluster,
                 options: WebhookOptions::for_tests(),
                 names: Names {

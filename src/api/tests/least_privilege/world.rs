@@ -9,6 +9,7 @@ use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use axum::http::request::Builder;
 use hydrascale_api_types::{Route, V2};
+use hydrascale_archive::testing::{Senders, cast};
 use hydrascale_cluster::Cluster;
 use hydrascale_cluster::testing::op;
 use hydrascale_config::{Config, Environment};
@@ -60,6 +61,7 @@ impl World {
             ]),
             first,
         };
+        world.ids.insert("$recording", record_session(&world.first).await);
         world.run_setup().await;
         for key in Key::standard() {
             let secret = world.secret(&key).await;
@@ -197,6 +199,16 @@ impl World {
         self.cluster.ok(create).await;
         secret.expose().to_string()
     }
+}
+
+/// Archives a session, with node 2 as the recorder.
+async fn record_session(tailnet: &TestTailnet) -> String {
+    let rule = r#"{"action": "accept", "src": ["ann@"], "dst": ["tag:ci"], "users": ["root"], "recorder": ["tag:ci"]}"#;
+    tailnet
+        .propose(op::set_policy(&format!(r#"{{"tagOwners": {{"tag:ci": []}}, "ssh": [{rule}]}}"#)))
+        .await;
+    let senders = Senders::new(&tailnet.archive, &tailnet.cluster);
+    senders.record(2, &senders.head(1, 2), &cast(1, "ls")).await.unwrap()
 }
 
 /// Creates the objects that come from clients, replicas and the identity provider.

@@ -109,7 +109,7 @@ const INEFFECTIVE: &[(&str, &str)] = &[
     ("https://tailscale.com/cap/ssh-rule-in", UNREAD),
     ("https://tailscale.com/cap/warn-funnel-no-https", UNREAD),
     ("https://tailscale.com/cap/warn-funnel-no-invite", UNREAD),
-    ("log-exit-flows", "this server collects no flow logs"),
+    ("log-exit-flows", "use the setting connection_logs.internet_destinations"),
     ("mullvad", "Mullvad exit nodes are not supported"),
     ("native-ipv4", HOSTED),
     ("service-host", "hosts are approved by autoApprovers.services or an administrator"),

@@ -306,7 +306,8 @@ fn webhook(webhook: &WebhookRow) -> Fields {
 }
 
 fn log_stream(stream: &LogStreamRow) -> Fields {
-    fields([("destination", stream.summary.clone())])
+    let records = stream.records().as_str_name().trim_start_matches("STREAM_RECORDS_");
+    fields([("records", records.to_lowercase()), ("destination", stream.summary.clone())])
 }
 
 fn review(review: &ReviewRow) -> Fields {

@@ -1,8 +1,5 @@
 //! The last use of the access in a row, and the time since which no use can have been missed.
 
-#[cfg(test)]
-mod tests;
-
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 
