@@ -255,6 +255,15 @@ log:
 #   # Headscale version that `-o json` imitates: 0.29 (default if called as `headscale`) or 0.30.
 #   output_form: 0.30
 
+# Archive of connection logs and recorded sessions (reference/archive.md). Its retention is the
+# tailnet setting archive.max_age.
+# archive:
+#   # S3-compatible bucket, the same on all replicas. Without it, the archive is in the data
+#   # directories. The endpoint and the credentials come from the AWS_* environment variables.
+#   url: s3://example-archive/production
+#   # Size for all tailnets together: 10 GiB on disks, and 1 TiB in a bucket.
+#   max_size_mib: 10240
+
 # Automatic backups (how-to/back-up.md): within five minutes of a change, and otherwise at this interval.
 # Hourly, daily and weekly generations are kept, and at least `keep` backups. The packages create
 # this directory; put it on a different disk from the data. Remove the block to turn backups off.

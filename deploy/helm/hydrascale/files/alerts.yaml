@@ -223,7 +223,7 @@ groups:
           summary: No replica makes backups. Set backup.url or backup.directory.
           runbook_url: RUNBOOKS.md#hydrascalebackupsoff
       - alert: HydrascaleUrgentWarning
-        expr: max by (job, code) (hydrascale_findings{code=~"backup_damaged|backup_failed|backup_prefix_shared|cluster_behind_backup|cluster_cloned|dns_records_file_invalid|input_unusable|oidc_auth_time_missing|oidc_group_mismatch|oidc_users_unchecked|policy_file_invalid|repeated_repairs|replica_overloaded|unclassified"}) > 0
+        expr: max by (job, code) (hydrascale_findings{code=~"archive_failing|archive_full|backup_damaged|backup_failed|backup_prefix_shared|cluster_behind_backup|cluster_cloned|dns_records_file_invalid|input_unusable|oidc_auth_time_missing|oidc_group_mismatch|oidc_users_unchecked|policy_file_invalid|repeated_repairs|replica_overloaded|unclassified"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
