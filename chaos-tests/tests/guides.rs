@@ -1,6 +1,7 @@
 //! The commands of the README and of the guides, read from those files and run in their order.
 
 mod backups;
+mod connections;
 mod disaster;
 mod first_cluster;
 mod floating;
@@ -8,6 +9,7 @@ mod headscale;
 mod hosts;
 mod offboarding;
 mod reader;
+mod recording;
 mod text;
 mod wireguard;
 
@@ -61,7 +63,7 @@ pub(crate) fn group() -> Group {
         LIMIT, &[Server, Tailscale, Haproxy, Pebble, Postgres, Python, Curl, Ssh];
         "migrate-from-headscale.md leads from headscale to three replicas and back" => from_headscale,
         "offboard-a-user.md revokes what a person and a stolen key leave behind" => offboarding::follow,
-        "record-ssh-sessions.md leads to a recorded and to a refused session" => recording,
+        "record-ssh-sessions.md leads to a played session, which an upgrade does not interrupt" => recording::follow,
         "run-in-several-regions.md leads to a balancer at each site that prefers its replica" => regions,
         "undo-a-change.md previews changes, and restores a node and the policy" => undo,
     };
@@ -81,6 +83,10 @@ pub(crate) fn group() -> Group {
         LIMIT, &[Server, Tailscale, Python, Curl, WireGuard];
         "connect-wireguard-devices.md connects a device through a gateway, under the policy" => wireguard::follow,
     };
+    let agent = scenarios! {
+        LIMIT, &[Server, Tailscale, Nftables, Python, Curl];
+        "log-connections.md leads to a listed connection, and a reboot leaves no gap" => connections::follow,
+    };
     // The hosts change their copies of /etc and /usr, whose files belong to the real root.
     Group::new("guides")
         .test(test.into_iter().map(Scenario::with_root))
@@ -93,6 +99,7 @@ pub(crate) fn group() -> Group {
                 .chain(bucket)
                 .chain(help)
                 .chain(tunnel)
+                .chain(agent)
                 .map(Scenario::with_root),
         )
 }
@@ -156,10 +163,6 @@ async fn help_examples(context: Context) -> Result<()> {
         "bash /opt/repository/chaos-tests/tests/guides/examples.sh &>/var/log/examples.log ||
         { tail -n 40 /var/log/examples.log; false; }";
     hosts.run("r1", script).await.map(drop)
-}
-
-async fn recording(context: Context) -> Result<()> {
-    follow_on_laptop(&context, "deploy/docs/how-to/record-ssh-sessions.md").await
 }
 
 async fn undo(context: Context) -> Result<()> {

@@ -8,6 +8,7 @@ mod attributes;
 mod authorization;
 mod capver;
 mod confirmations;
+mod connections;
 mod connectors;
 mod diagnostics;
 mod dns;
@@ -23,6 +24,7 @@ mod lock;
 mod logins;
 mod lost_key;
 mod outages;
+pub(crate) mod recorder;
 mod relays;
 pub(crate) mod routes;
 mod service_hosts;
@@ -52,6 +54,10 @@ const NEEDS: &[Program] = &[
     Program::Tailscale,
     Program::TailscaleOldest,
 ];
+const AGENT_NEEDS: &[Program] =
+    &[Program::Server, Program::Haproxy, Program::Nftables, Program::Tailscale];
+const RECORDER_NEEDS: &[Program] =
+    &[Program::Server, Program::Haproxy, Program::Curl, Program::Ssh, Program::Tailscale];
 
 pub(crate) fn group() -> Group {
     Group::new("tailscaled")
@@ -60,6 +66,22 @@ pub(crate) fn group() -> Group {
             "clients join by key, by web login and by tag" => logins::join,
         })
         .ci(ci_scenarios())
+        .ci(scenarios! {
+            LIMIT, AGENT_NEEDS;
+            "agents report each connection once, also over an outage" => connections::short_outage,
+        })
+        .release(scenarios! {
+            3 * LIMIT, AGENT_NEEDS;
+            "agents keep their reports over five minutes without a cluster" => connections::long_outage,
+        })
+        .ci(scenarios! {
+            LIMIT, RECORDER_NEEDS;
+            "recorded sessions outlast a killed and a stopped recorder" => recorder::failover,
+        })
+        .release(scenarios! {
+            2 * LIMIT, RECORDER_NEEDS;
+            "a recorded session can be idle for two minutes" => recorder::idle_session,
+        })
         .release(short_scenarios())
         .release(release_scenarios())
         .release(scenarios! {
@@ -78,6 +100,24 @@ pub(crate) fn measurements() -> Group {
     Group::new("funnel").on_request(scenarios! {
         2 * LIMIT, NEEDS;
         "measure the ingress beside a TCP forwarder" => funnel::throughput::compare,
+    })
+}
+
+/// Like [`measurements`], for the agent.
+pub(crate) fn agent_measurements() -> Group {
+    Group::new("agent").on_request(scenarios! {
+        2 * LIMIT, AGENT_NEEDS;
+        #[alone = "measures CPU time"]
+        "measure the agent at 1,000 new connections a second" => connections::load::measure,
+    })
+}
+
+/// Like [`measurements`], for the recorder.
+pub(crate) fn recorder_measurements() -> Group {
+    Group::new("recorder").on_request(scenarios! {
+        4 * LIMIT, RECORDER_NEEDS;
+        #[alone = "measures CPU time"]
+        "measure the recorder with 500 sessions at once" => recorder::load::measure,
     })
 }
 

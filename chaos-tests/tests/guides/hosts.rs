@@ -17,7 +17,7 @@ use tokio::process::Command;
 pub(super) const STEP_LIMIT: Duration = Duration::from_secs(60);
 /// Address of the scenario's own namespace, which stands for the internet.
 pub(super) const GATEWAY: &str = "10.0.0.1";
-const ADDRESSES: [(&str, &str); 10] = [
+const ADDRESSES: [(&str, &str); 12] = [
     ("lb", "10.0.0.10"),
     ("r1", "10.0.0.11"),
     ("r2", "10.0.0.12"),
@@ -28,6 +28,8 @@ const ADDRESSES: [(&str, &str); 10] = [
     ("other", "10.0.0.21"),
     ("gateway", "10.0.0.30"),
     ("sensor", "10.0.0.31"),
+    ("db", "10.0.0.40"),
+    ("recorder", "10.0.0.41"),
 ];
 const PATH: &str = "/opt/bin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
