@@ -46,7 +46,7 @@ async function roles(auditor, admin) {
   await admin.see('carol (admin)');
   assert.doesNotMatch(admin.page.url(), /code=/);
   await admin.goTo('Keys');
-  await admin.page.getByRole('link', { name: 'Sessions' }).click();
+  await admin.openTab('Sessions');
   await admin.seeRow('This session', 'carol');
 }
 
