@@ -73,6 +73,7 @@ pub(crate) fn group() -> Group {
         .release(scenarios! {
             3 * LIMIT, AGENT_NEEDS;
             "agents keep their reports over five minutes without a cluster" => connections::long_outage,
+            "agents of exit nodes and userspace nodes report less" => connections::without_ports,
         })
         .ci(scenarios! {
             LIMIT, RECORDER_NEEDS;

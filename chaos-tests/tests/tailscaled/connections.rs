@@ -35,15 +35,31 @@ const QUICK_RESTART: Duration = Duration::from_secs(7);
 const PAUSE_IN_OUTAGE: Duration = Duration::from_secs(30);
 
 pub(super) async fn short_outage(context: Context) -> Result<()> {
-    log_traffic(&context, Duration::ZERO).await
+    let mut office = Office::start(&context).await?;
+    let _agents = log_traffic(&context, &mut office, Duration::ZERO).await?;
+    context.step("unused access");
+    office.find_unused_access().await
 }
 
 pub(super) async fn long_outage(context: Context) -> Result<()> {
-    log_traffic(&context, Duration::from_mins(5)).await
+    let mut office = Office::start(&context).await?;
+    log_traffic(&context, &mut office, Duration::from_mins(5)).await.map(drop)
 }
 
-async fn log_traffic(context: &Context, outage: Duration) -> Result<()> {
-    let mut office = Office::start(context).await?;
+pub(super) async fn without_ports(context: Context) -> Result<()> {
+    let mut office = Office::start(&context).await?;
+    let agents = office.start_logging().await?;
+    office.use_exit_node(&context, &agents[1]).await?;
+    let agent = office.app.start_agent(INTERVAL).await?;
+    office.use_userspace_node(&agent).await
+}
+
+/// Returns the agents, which are still running.
+async fn log_traffic(
+    context: &Context,
+    office: &mut Office,
+    outage: Duration,
+) -> Result<Vec<Process>> {
     context.step("logs are off at first");
     let mut agents = office.start_logging().await?;
     let since = office.site.expect_agent("db", is_complete).await?["completeSince"].take();
@@ -57,23 +73,16 @@ async fn log_traffic(context: &Context, outage: Duration) -> Result<()> {
 
     context.step("the cluster is down, and an agent restarts");
     let restart = office.outlast_outage(&mut agents[0], outage).await?;
+
+    context.step("an address passes to another person, while older reports may still wait");
+    office.pass_address().await?;
+    office.mix().await?;
     office.check(context).await?;
     if restart < QUICK_RESTART {
         let agent = office.site.expect_agent("db", is_complete).await?;
         ensure!(agent["completeSince"] == since, "a gap after {since}: {agent}");
     }
-
-    context.step("an address passes to another person");
-    office.pass_address().await?;
-    office.mix().await?;
-    office.check(context).await?;
-
-    context.step("the exit node and the userspace node");
-    office.use_exit_node(context, &agents[1]).await?;
-    office.use_userspace_node(&agents[2]).await?;
-
-    context.step("unused access");
-    office.find_unused_access().await
+    Ok(agents)
 }
 
 fn policy() -> Value {
@@ -138,12 +147,12 @@ impl Office {
         Ok(Self { site, laptop, phone, db, router, app, expected: Totals::new() })
     }
 
-    /// Starts the agents of `db`, `router` and `app`, and then turns the logs on.
+    /// Starts the agents of `db` and `router`, and then turns the logs on.
     async fn start_logging(&mut self) -> Result<Vec<Process>> {
         let refused = self.db.agent_command("-all", INTERVAL).output().await?;
         let said = String::from_utf8_lossy(&refused.stderr);
         ensure!(!refused.status.success() && said.contains("CAP_NET_ADMIN"), "{said}");
-        let nodes = [&self.db, &self.router, &self.app];
+        let nodes = [&self.db, &self.router];
         let mut agents = Vec::new();
         for node in nodes {
             agents.push(node.start_agent(INTERVAL).await?);
@@ -154,7 +163,7 @@ impl Office {
         // This one is not expected.
         Udp.connect(&self.laptop.host, self.db.ipv4).await?;
         self.site.tailnet.administer("settings set connection_logs.enabled true").await?;
-        for name in ["db", "router", "app"] {
+        for name in ["db", "router"] {
             self.site.expect_agent(name, is_complete).await?;
         }
         Ok(agents)
@@ -273,6 +282,7 @@ impl Office {
 
     async fn use_userspace_node(&mut self, agent: &Process) -> Result<()> {
         expect_line(agent, "userspace mode").await?;
+        self.site.expect_agent("app", |agent| agent["perPeer"] == true).await?;
         self.laptop.reach(self.app.ipv4).await?;
         Tcp.connect(&self.laptop.host, self.app.ipv4).await?;
         let [sent, received] = Tcp.bytes(self.app.ipv4);
