@@ -79,7 +79,7 @@ impl ApiState {
             clock: Clock::new(cluster.clock()),
             policy_mode,
             webhooks: webhooks.clone(),
-            archive: Archive::in_memory(Arc::clone(&webhooks.noise_key)),
+            archive: Archive::in_memory(cluster, Arc::clone(&webhooks.noise_key)),
             oidc: Reloadable::default(),
             server_url: Arc::default(),
             limits: Arc::default(),

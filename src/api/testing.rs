@@ -82,13 +82,13 @@ impl TestTailnet {
         let unused = control.handle(ReplicaId(u64::MAX));
         let streams = MapStreams::new(unused, NetmapConfig::default().into(), clock);
         Self {
+            archive: Archive::in_memory(&cluster, WebhookOptions::for_tests().noise_key),
             cluster,
             streams,
             control,
             policy_mode: PolicyMode::Database,
             oidc: OidcConfig::default(),
             webhooks: WebhookOptions::for_tests(),
-            archive: Archive::in_memory(WebhookOptions::for_tests().noise_key),
             devices: 0,
         }
     }

@@ -29,7 +29,8 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use hydrascale_backups::ArchiveBucket;
-use hydrascale_cluster::NoiseKeySource;
+use hydrascale_cluster::{Cluster, NoiseKeySource};
+use hydrascale_types::MachinePrivateKey;
 use parking_lot::Mutex;
 
 pub use self::error::Error;
@@ -46,6 +47,8 @@ pub struct Archive(Arc<Shared>);
 
 struct Shared {
     store: Store,
+    /// Handle of the first tailnet.
+    first: Cluster,
     noise_key: NoiseKeySource,
     metrics: ArchiveMetrics,
     /// Reason why the last write has failed.
@@ -54,14 +57,22 @@ struct Shared {
 
 impl Archive {
     /// Creates an archive whose objects are encrypted with a key derived from the Noise key.
-    pub fn new(store: Store, noise_key: NoiseKeySource) -> Self {
+    /// `first` is the handle of the first tailnet.
+    pub fn new(store: Store, first: Cluster, noise_key: NoiseKeySource) -> Self {
         let (metrics, write_failure) = (ArchiveMetrics::default(), Mutex::default());
-        Self(Arc::new(Shared { store, noise_key, metrics, write_failure }))
+        Self(Arc::new(Shared { store, first, noise_key, metrics, write_failure }))
     }
 
     /// Creates an empty archive in the memory of this process.
-    pub fn in_memory(noise_key: NoiseKeySource) -> Self {
-        Self::new(Store::in_bucket(ArchiveBucket::in_memory(), None, 1 << 30), noise_key)
+    pub fn in_memory(first: &Cluster, noise_key: NoiseKeySource) -> Self {
+        let store = Store::in_bucket(ArchiveBucket::in_memory(), None, 1 << 30);
+        Self::new(store, first.clone(), noise_key)
+    }
+
+    /// Returns the key of the whole cluster. That of an additional tailnet would name a directory
+    /// which no maintenance looks at.
+    fn noise_key(&self) -> Result<MachinePrivateKey, Error> {
+        Ok((self.0.noise_key)(&self.0.first.state())?)
     }
 
     /// Returns the counters.

@@ -83,7 +83,7 @@ impl<'a> Round<'a> {
         if !cluster.has_caught_up() || cluster.status().feature_level < Some(FEATURE_LEVELS.max) {
             return None;
         }
-        let noise_key = (archive.0.noise_key)(&cluster.state()).ok()?;
+        let noise_key = archive.noise_key().ok()?;
         Some(Self { archive, cluster, dir: key::cluster_dir(&noise_key), noise_key })
     }
 

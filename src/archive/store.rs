@@ -33,7 +33,7 @@ enum Place {
         /// As of the last sweep, plus the writes of this replica.
         sizes: Mutex<Sizes>,
         /// Directory from the time before the bucket, whose objects move there.
-        former: Option<Disk>,
+        former: Option<Box<Disk>>,
     },
     Disks(Replicas),
 }
@@ -75,7 +75,7 @@ impl Sizes {
 impl Store {
     /// Keeps the objects in a bucket, and moves those of a former directory there.
     pub fn in_bucket(bucket: ArchiveBucket, former_dir: Option<PathBuf>, bytes_max: u64) -> Self {
-        let former = former_dir.map(|dir| Disk::new(dir, 0));
+        let former = former_dir.map(|dir| Box::new(Disk::new(dir, 0)));
         Self { place: Place::Bucket { bucket, sizes: Mutex::default(), former }, bytes_max }
     }
 

@@ -51,7 +51,7 @@ impl Archive {
         running_time: &RunningTime,
         now: Timestamp,
     ) -> Result<TailnetArchive, Error> {
-        let noise_key = (self.0.noise_key)(&state)?;
+        let noise_key = self.noise_key()?;
         Ok(TailnetArchive {
             archive: self.clone(),
             cluster_dir: key::cluster_dir(&noise_key),

@@ -103,7 +103,7 @@ impl World {
         let archives = Vec::from_iter((0..3).map(|index| {
             let link = Arc::new(Link(index, Arc::clone(&links)));
             let store = Store::on_disks(dir.path().join(index.to_string()), link, bytes_max);
-            Archive::new(store, Arc::new(raw_noise_key))
+            Archive::new(store, cluster.clone(), Arc::new(raw_noise_key))
         }));
         links.lock().responders = archives.iter().map(Archive::responder).collect();
         Self {

@@ -31,7 +31,8 @@ pub(super) fn start(
         Some(bucket) => Store::in_bucket(bucket, Some(dir), config.archive.bytes_max),
         None => Store::on_disks(dir, Arc::new(replica.clone()), config.archive.bytes_max),
     };
-    let archive = Archive::new(store, sealing::noise_key_source(replica.keyring().clone()));
+    let noise_key = sealing::noise_key_source(replica.keyring().clone());
+    let archive = Archive::new(store, cluster.clone(), noise_key);
     // A drill shares the bucket with its origin, and must delete nothing there.
     tasks.spawn(cluster.unless_drill(archive.clone().maintain(cluster.clone())));
     archive

@@ -227,9 +227,10 @@ pub(crate) fn render(
             prefix: Some(stored.prefix),
         },
         created_at: Timestamp::from_unix_ms(stream.created_at_ms),
-        last_record: (stream.records() == StreamRecords::Audit)
-            .then(|| state.log_cursor(&stream.name).to_string())
-            .unwrap_or_default(),
+        last_record: match stream.records() == StreamRecords::Audit {
+            true => state.log_cursor(&stream.name).to_string(),
+            false => String::new(),
+        },
         waiting_since: waiting_since(state, &stream.name),
         failure: failure_of(state, &entity).map(str::to_owned),
         paused: state.exceeds_holder(&entity).then(|| explain_stop(state, &entity)),

@@ -54,14 +54,14 @@ impl Limits {
     pub(super) fn take_request(&self, upload: Upload, node: NodeId) -> Result<(), Refusal> {
         let limiter = if upload == Upload::Reports { &self.agents } else { &self.recorders };
         limiter
-            .check(node, Instant::now().into())
+            .check(node, Instant::now())
             .map_err(|wait| Refusal::throttled("this node sends too many requests", wait))
     }
 
     /// Refuses an account that has stored more than its bytes for a day.
     pub(super) fn check_bytes(&self, upload: Upload, account: Account) -> Result<(), Refusal> {
         let bucket = self.bytes.lock().get(&(upload, account)).copied().unwrap_or_default();
-        match bucket.debt(DAY, Instant::now().into()) {
+        match bucket.debt(DAY, Instant::now()) {
             Duration::ZERO => Ok(()),
             wait => Err(Refusal::throttled(
                 "this server has used its daily share of the archive; a larger archive gives a larger share",
@@ -83,7 +83,7 @@ impl Limits {
         let daily = (archive.quota() / divisor).max(1);
         let cost = u128::from(bytes) * DAY.as_millis() / u128::from(daily);
         let cost = Duration::from_millis(cost.try_into().unwrap_or(u64::MAX)).min(2 * DAY);
-        let now = Instant::now().into();
+        let now = Instant::now();
         let mut buckets = self.bytes.lock();
         if !buckets.contains_key(&(upload, account)) && buckets.len().is_power_of_two() {
             buckets.retain(|_, bucket| !bucket.is_full(now));

@@ -19,7 +19,7 @@ async fn a_late_report_names_the_person_who_had_the_address_at_the_time() {
     let misnamed = Flow { source_node: Some(ROUTER), port: 3, ..of_ann };
     world.control.advance(MINUTE);
     world.cluster.ok(op::delete_node(ANN)).await;
-    world.cluster.ok(DestroyUser { user_id: 1, ..Default::default() }).await;
+    world.cluster.ok(DestroyUser { user_id: 1 }).await;
     world.cluster.ok(SetNodeIpv4 { node_id: BOB, address: address.to_bits() }).await;
     world.control.advance(DAY / 2);
     let of_bob = Flow { source_node: None, ..world.senders.flow(BOB, DB, 1) };

@@ -1,7 +1,5 @@
 //! The row `archive` of the benchmarks: queries among 100 million generated records.
 
-#![expect(clippy::print_stdout, reason = "a benchmark prints its figures")]
-
 use std::net::Ipv4Addr;
 use std::time::Instant;
 

@@ -122,11 +122,11 @@ async fn a_tailnet_reads_only_its_own_objects_which_go_with_it() {
     world.round(0).sweep().await.unwrap();
     assert_eq!(world.files(0, "").len(), 2);
 
-    world.cluster.ok(DeleteTailnet { id: acme.state().id().0, force: true }).await;
+    let id = acme.state().id().0;
+    world.cluster.ok(DeleteTailnet { id, force: false }).await;
     world.round(0).sweep().await.unwrap();
     assert_eq!(world.files(0, "").len(), 2, "the deletion can still be undone");
-    world.cluster.run_for(&world.control, 60 * DAY).await;
-    world.cluster.ok(op::tick()).await;
+    world.cluster.ok(DeleteTailnet { id, force: true }).await;
     world.round(0).sweep().await.unwrap();
     assert_eq!((world.files(0, "").len(), world.lines(0, "db").await.len()), (1, 1));
 }
@@ -138,7 +138,7 @@ async fn the_objects_on_disk_move_to_a_new_bucket() {
     world.connect(1).await;
     let store =
         Store::in_bucket(ArchiveBucket::in_memory(), Some(world.dir.path().join("0")), 1 << 30);
-    let moved = Archive::new(store, Arc::new(raw_noise_key));
+    let moved = Archive::new(store, world.cluster.clone(), Arc::new(raw_noise_key));
     Round::new(&moved, &world.cluster).unwrap().repair().await.unwrap();
     let own = moved
         .open(world.cluster.state(), &world.cluster.running_time(), world.cluster.now())

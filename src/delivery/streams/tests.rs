@@ -314,7 +314,7 @@ async fn record(cluster: &Cluster, targets: &[&str]) {
 
 fn start(cluster: &Cluster, control: &LocalControl) -> Archive {
     let options = WebhookOptions { destinations: loopback(), ..WebhookOptions::for_tests() };
-    let archive = Archive::in_memory(Arc::clone(&options.noise_key));
+    let archive = Archive::in_memory(cluster, Arc::clone(&options.noise_key));
     let control = control.clone();
     let clock = Clock::new(move || control.now());
     let domain = String::new().into();

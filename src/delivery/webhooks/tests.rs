@@ -265,7 +265,7 @@ impl Senders {
         let replicas = [cluster.clone(), join(2).await, join(3).await].map(|cluster| {
             let control = control.clone();
             let delivery = Delivery {
-                archive: Archive::in_memory(Arc::new(hydrascale_cluster::raw_noise_key)),
+                archive: Archive::in_memory(&cluster, Arc::new(hydrascale_cluster::raw_noise_key)),
                 cluster,
                 options: WebhookOptions::for_tests(),
                 names: Names {
