@@ -13,6 +13,8 @@ pub(super) fn advance(emulator: &mut Emulator, action: &Action) -> String {
         if hides_rows(&operation) {
             terminal.execute_with(Function::Ed(EdScope::All), &mut scrolled);
             terminal.execute(Function::Ris);
+        } else if erases_from_top(&operation, terminal) {
+            terminal.execute_with(Function::Ed(EdScope::All), &mut scrolled);
         } else {
             terminal.execute_with(operation, &mut scrolled);
         }
@@ -39,6 +41,12 @@ fn hides_rows(operation: &Operation<'_>) -> bool {
     };
     let screens = [DecMode::AltScreenBuffer, DecMode::SaveCursorAltScreenBuffer];
     modes.as_slice().iter().any(|mode| screens.contains(mode))
+}
+
+/// Recognises the way in which `clear` works under tmux and on the Linux console.
+fn erases_from_top(operation: &Operation<'_>, terminal: &Terminal) -> bool {
+    let cursor = terminal.cursor();
+    *operation == Function::Ed(EdScope::Below).into() && cursor.col == 0 && cursor.row == 0
 }
 
 fn append(row: &Row, text: &mut String) {
@@ -85,8 +93,8 @@ mod tests {
 
     #[test]
     fn clearing_resetting_and_the_alternate_screen_hide_no_text() {
-        let cast = cast_of("a\x1b[H\x1b[2J\x1b[3Jb\x1bcc\x1b[?1049hd\x1b[?1049le");
-        assert_eq!(text_of(&cast), "a\nb\nc\nd\ne\n");
+        let cast = cast_of("a\x1b[H\x1b[2J\x1b[3Jb\x1bcc\x1b[?1049hd\x1b[?1049le\x1b[H\x1b[Jf");
+        assert_eq!(text_of(&cast), "a\nb\nc\nd\ne\nf\n");
     }
 
     #[test]
