@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
@@ -158,7 +158,7 @@ impl DemoReplica {
     }
 }
 
-/// Loopback addresses of a replica. They stay the same when the demo starts again with the same
+/// Addresses of a replica. Their ports stay the same when the demo starts again with the same
 /// directory, because the replicas look for each other at the addresses that they know.
 struct Addresses {
     client: SocketAddr,
@@ -212,9 +212,17 @@ impl Addresses {
     }
 }
 
-/// Returns a minimal configuration for a replica on loopback.
+/// Returns the address at which clients reach the demo, so that they can also reach its relays.
+fn relay_ip(server_url: &str) -> Ipv4Addr {
+    let addr = server_url.trim_start_matches("http://").parse::<SocketAddrV4>().ok();
+    addr.map(|addr| *addr.ip()).filter(|ip| !ip.is_unspecified()).unwrap_or(Ipv4Addr::LOCALHOST)
+}
+
+/// Returns a minimal configuration for a replica. Only its relay can be outside loopback.
 fn config_text(name: &str, dir: &Path, addrs: &Addresses, server_url: &str) -> String {
     let Addresses { client, metrics, peer, relay, stun } = addrs;
+    let ip = relay_ip(server_url);
+    let [relay, stun] = [relay, stun].map(|addr| SocketAddrV4::new(ip, addr.port()));
     let dir = dir.display();
     let token = if name == "r1" { "" } else { "\n  join_token_file: join-token" };
     format!(
@@ -245,8 +253,8 @@ cluster:
   peer_advertise_addr: {peer}{token}
   derp:
     listen_addr: {relay}
-    public_host: 127.0.0.1
-    public_ipv4: 127.0.0.1
+    public_host: {ip}
+    public_ipv4: {ip}
     insecure_for_tests: true
 "
     )
@@ -299,5 +307,8 @@ mod tests {
         assert_eq!(first.cluster, second.cluster);
         assert_eq!(first.derp, second.derp);
         assert_eq!(second.server_url.port(), 8081);
+        let (_, on_network) = prepare("http://10.0.0.20:8080");
+        let relay = SocketAddr::from(([10, 0, 0, 20], first.derp.listen.unwrap().port()));
+        assert_eq!(on_network.derp.listen, Some(relay), "clients of other hosts need a relay");
     }
 }
