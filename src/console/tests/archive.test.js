@@ -41,7 +41,7 @@ test('a recording has only output and bounded sizes', () => {
     [0, 'r', '512x5'],
     [0, 'o', 'x\x1b[100b'],
   ]);
-  assert.equal(cast({ width: 0, height: 0 }, [0, 'o', 'a\nb']).at(-1)[2], 'a\r\nb');
+  assert.equal(cast({ width: 0, height: 0 }, [0, 'o', 'a\nb']).at(-1)[2], 'a\x18\r\nb');
 });
 
 test('access is called unused only if that is certain', () => {

@@ -110,7 +110,9 @@ impl Emulator {
             }
         };
         let cols = u16::try_from(terminal.size().0).unwrap_or(u16::MAX);
-        for mut function in self.parser.feed(output) {
+        // CAN ends a control string, which could otherwise swallow the rest of the session.
+        let output = output.replace('\n', "\x18\n");
+        for mut function in self.parser.feed(&output) {
             // Programs repeat a character within a row; eight bytes could otherwise fill 800 rows.
             if let Function::Rep(count) = &mut function {
                 *count = cols.min(*count);

@@ -98,6 +98,13 @@ mod tests {
     }
 
     #[test]
+    fn an_unfinished_control_string_hides_only_its_own_line() {
+        for start in [']', 'P', 'X', '^', '_'] {
+            assert_eq!(text_of(&cast_of(&format!("a\x1b{start}0;title\n\rb"))), "a\nb\n");
+        }
+    }
+
+    #[test]
     fn a_session_without_a_terminal_has_plain_line_feeds() {
         let cast = Cast::parse(
             br#"{"width": 0, "height": 0}

@@ -40,7 +40,8 @@ export function cleanCast(text: string) {
     if (resized) events.push([time, 'r', resized.join('x')]);
     if (kind !== 'o') continue;
     // Without a terminal, nothing has turned line feeds into new lines.
-    const output = size ? data : data.replaceAll('\n', '\r\n');
+    // CAN ends a control string, which could otherwise swallow the rest of the session.
+    const output = data.replaceAll('\n', size ? '\x18\n' : '\x18\r\n');
     events.push([time, 'o', output.replace(LONG_REPEAT, `\x1b[${width}b`)]);
   }
   return [{ version: 2, width, height }, ...events];
