@@ -56,13 +56,14 @@ pub enum SessionsCommand {
     },
     /// Replay a session, or print its text into a pipe
     ///
-    /// Needs the scope recordings:read, and is recorded in the audit log. Only text and colours are
-    /// shown, so the recording cannot control your terminal. Ctrl-C stops the replay.
+    /// Needs the scopes recordings:read and logs:configuration:read, and is recorded in the audit
+    /// log. Only text and colours are shown, so the recording cannot control your terminal. Ctrl-C
+    /// stops the replay.
     Play(PlayArgs),
     /// Save a recording in asciinema's format
     ///
-    /// Needs the scope recordings:read, and is recorded in the audit log. The file has the hash that
-    /// `sessions show` prints. Other players may pass its escape sequences to your terminal.
+    /// Needs the same scopes as `sessions play`, and is recorded in the audit log. The file has the
+    /// hash that `sessions show` prints. Other players may pass its escape sequences to your terminal.
     Export {
         /// ID of the session, or of one part of a long session
         id: String,
