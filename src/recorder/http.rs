@@ -33,6 +33,7 @@ use crate::failure::Failure;
 use crate::recording::Sender;
 use crate::server::Recorder;
 use crate::session::{self, Progress};
+use crate::spool::Origin;
 
 /// Time for which a connection can stay open without a session.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -86,7 +87,8 @@ async fn identify(recorder: &Recorder, remote: SocketAddr) -> Result<Sender, Fai
         Some(own) if !node.addresses.contains(&seen) => *own,
         Some(_) | None => seen,
     };
-    Ok(Sender { node: node.id, address })
+    let origin = Origin::of(&recorder.tailscaled).await.map_err(|_| Failure::Tailscaled)?;
+    Ok(Sender { node: node.id, address, origin })
 }
 
 #[derive(Clone)]

@@ -15,7 +15,7 @@ use hydrascale_types::uploads::{
 use serde::de::IgnoredAny;
 
 use crate::failure::Failure;
-use crate::spool::{Entry, FILE_OVERHEAD, HEAD_BYTES_MAX, Spool, head_line, private_file};
+use crate::spool::{Entry, FILE_OVERHEAD, HEAD_BYTES_MAX, Origin, Spool, head_line, private_file};
 
 /// Maximum size of a line with its newline. An SSH server writes at most 200 KiB.
 const LINE_BYTES_MAX: u64 = CAST_HEADER_BYTES_MAX as u64;
@@ -27,6 +27,7 @@ const ROLLOVER_BYTES: u64 = RECORDING_BYTES_MAX as u64 - LINE_BYTES_MAX - HEAD_B
 pub(crate) struct Sender {
     pub(crate) node: u64,
     pub(crate) address: IpAddr,
+    pub(crate) origin: Origin,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -47,6 +48,7 @@ pub(crate) struct Recording {
 }
 
 struct Part {
+    origin: Origin,
     head: RecordingHead,
     file: File,
     len: u64,
@@ -74,7 +76,7 @@ impl Recording {
             ended: started,
             ending: Ending::Interrupted,
         };
-        let part = Part::create(&spool, head, None)?;
+        let part = Part::create(&spool, sender.origin, head, None)?;
         Ok(Self { spool, part, complete: 0, durable: 0 })
     }
 
@@ -144,7 +146,7 @@ impl Recording {
         let head =
             RecordingHead { part: old.head.part + 1, started, ended: started, ..old.head.clone() };
         // A part is `Continued` only if the next one exists.
-        let next = Part::create(&self.spool, head, Some(&header))?;
+        let next = Part::create(&self.spool, old.origin, head, Some(&header))?;
         Ok(mem::replace(&mut self.part, next).finish(&self.spool, Ending::Continued)?)
     }
 }
@@ -152,11 +154,13 @@ impl Recording {
 impl Part {
     fn create(
         spool: &Spool,
+        origin: Origin,
         head: RecordingHead,
         header: Option<&[u8]>,
     ) -> Result<Self, WriteError> {
-        let file = private_file().create_new(true).open(spool.open_path(&stem(&head)))?;
+        let file = private_file().create_new(true).open(spool.open_path(&origin.stem(&head)))?;
         let mut part = Self {
+            origin,
             head,
             file,
             len: 0,
@@ -228,7 +232,7 @@ impl Part {
             false => Ok(()),
         });
         let entry = Entry {
-            stem: stem(&self.head),
+            stem: self.origin.stem(&self.head),
             ended: clock::now(),
             ending: if synced.is_ok() { ending } else { Ending::Interrupted },
             sender: self.head.sender_node,
@@ -241,14 +245,10 @@ impl Part {
     }
 
     fn discard(self, spool: &Spool) -> io::Result<()> {
-        fs::remove_file(spool.open_path(&stem(&self.head)))?;
+        fs::remove_file(spool.open_path(&self.origin.stem(&self.head)))?;
         spool.space.lock().release(self.head.sender_node, self.charged);
         Ok(())
     }
-}
-
-fn stem(head: &RecordingHead) -> String {
-    format!("{:016x}-{}", head.session, head.part)
 }
 
 /// Checks only the form. The fields are claims of the sender, which the archive reads.

@@ -5,9 +5,9 @@
 //!
 //! | Path | State |
 //! |---|---|
-//! | `pending/SESSION-PART.open` | is being written |
-//! | `pending/SESSION-PART.UNIX_MS.ENDING` | waits for its upload |
-//! | `rejected/SESSION-PART.UNIX_MS.ENDING` | was rejected; is tried again at the next start |
+//! | `pending/ORIGIN-SESSION-PART.open` | is being written |
+//! | `pending/ORIGIN-SESSION-PART.UNIX_MS.ENDING` | waits for its upload |
+//! | `rejected/ORIGIN-SESSION-PART.UNIX_MS.ENDING` | was rejected; is tried again at the next start |
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions, TryLockError};
 use std::io::{self, BufRead as _, BufReader, Read as _};
@@ -16,6 +16,7 @@ use std::os::unix::fs::{
 };
 use std::path::{Path, PathBuf};
 
+use hydrascale_sidecar::{RequestError, Tailscaled};
 use hydrascale_types::Timestamp;
 use hydrascale_types::uploads::{Ending, RecordingHead};
 use parking_lot::Mutex;
@@ -48,10 +49,29 @@ pub enum SpoolError {
     Locked(PathBuf),
 }
 
+/// Checksum of the login server under which a session was recorded. It keeps a recording from a
+/// tailnet that the host has joined later.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Origin(pub(crate) u32);
+
+impl Origin {
+    pub(crate) async fn of(tailscaled: &Tailscaled) -> Result<Self, RequestError> {
+        Ok(Self(crc32c::crc32c(tailscaled.login_server().await?.as_bytes())))
+    }
+
+    pub(crate) fn stem(self, head: &RecordingHead) -> String {
+        format!("{:08x}-{:016x}-{}", self.0, head.session, head.part)
+    }
+
+    pub(crate) fn has(self, entry: &Entry) -> bool {
+        entry.stem.starts_with(&format!("{:08x}-", self.0))
+    }
+}
+
 /// Finished part of a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
-    /// `SESSION-PART`.
+    /// `ORIGIN-SESSION-PART`.
     pub(crate) stem: String,
     pub(crate) ended: Timestamp,
     pub(crate) ending: Ending,

@@ -212,6 +212,19 @@ async fn a_throttled_or_rejected_sender_does_not_hold_up_the_others() {
 }
 
 #[tokio::test]
+async fn a_recording_goes_to_no_tailnet_that_the_host_has_joined_later() {
+    let setup = Setup::start("").await;
+    let earlier = setup.session(1).await;
+    setup.model.lock().login_server = "https://example.com/t/acme";
+    for mut session in [earlier, setup.session(2).await] {
+        session.send(HEADER);
+        session.end().await;
+    }
+    assert_eq!(setup.upload().await.0.sender_node, 2);
+    setup.expect_problem("has rejected recordings (1)").await;
+}
+
+#[tokio::test]
 async fn health_names_a_missing_right_a_missing_tag_and_a_logout() {
     let setup = Setup::start_with("", |model| model.gives_tokens = false).await;
     setup.expect_problem("--operator").await;

@@ -4,14 +4,14 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hydrascale_sidecar::{UploadError, Uploader};
+use hydrascale_sidecar::{Tailscaled, UploadError, Uploader};
 use hydrascale_types::uploads::{RECORDINGS_PATH, RecordingReply};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::server::Recorder;
 use crate::session::blocking;
-use crate::spool::{Entry, Spool};
+use crate::spool::{Entry, Origin, Spool};
 
 /// Bounds of the pause after a failure, which doubles.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -19,9 +19,41 @@ const PAUSE_MAX: Duration = Duration::from_secs(15);
 /// A longer wait means that a share is used up. A shorter one only smooths a burst.
 const BURST_WAIT_MAX: Duration = Duration::from_mins(1);
 
+/// An uploader keeps its token, so each login server needs a new one.
+struct Uplink {
+    origin: Option<Origin>,
+    uploader: Uploader,
+}
+
+impl Uplink {
+    async fn post(
+        &mut self,
+        tailscaled: &Tailscaled,
+        entry: &Entry,
+        body: Vec<u8>,
+    ) -> Result<RecordingReply, UploadError> {
+        match Origin::of(tailscaled).await {
+            Ok(origin) if self.origin.replace(origin) != Some(origin) => {
+                self.uploader = Uploader::new(tailscaled.clone());
+            }
+            Err(error) if self.origin.is_none() => {
+                return Err(UploadError::Later(error.to_string()));
+            }
+            // At a shutdown, the last token may still be valid.
+            Ok(_) | Err(_) => {}
+        }
+        if !self.origin.is_some_and(|origin| origin.has(entry)) {
+            let reason = "it was recorded with another --login-server; log in there again, and \
+                          restart the recorder";
+            return Err(UploadError::Rejected(reason.to_owned()));
+        }
+        self.uploader.post(RECORDINGS_PATH, body).await
+    }
+}
+
 /// Uploads until `last` is cancelled, and then until nothing is due or an upload fails.
 pub(crate) async fn run(recorder: &Recorder, last: &CancellationToken) {
-    let uploader = Uploader::new(recorder.tailscaled.clone());
+    let mut uplink = Uplink { origin: None, uploader: Uploader::new(recorder.tailscaled.clone()) };
     let queue = &recorder.spool.queue;
     let mut pause = PAUSE_MIN;
     // A missing right must show before the first session.
@@ -29,12 +61,12 @@ pub(crate) async fn run(recorder: &Recorder, last: &CancellationToken) {
     loop {
         let is_last = last.is_cancelled();
         let result = match queue.pop(Instant::now()) {
-            Ok(entry) => upload(recorder, &uploader, entry).await,
+            Ok(entry) => upload(recorder, &mut uplink, entry).await,
             Err(due) if is_last && due.is_none_or(|due| due > Instant::now() + BURST_WAIT_MAX) => {
                 return;
             }
             Err(_) if !is_checked && !is_last => {
-                let Some(checked) = last.run_until_cancelled(uploader.check()).await else {
+                let Some(checked) = last.run_until_cancelled(uplink.uploader.check()).await else {
                     continue;
                 };
                 checked.map_err(|error| error.to_string())
@@ -61,10 +93,10 @@ pub(crate) async fn run(recorder: &Recorder, last: &CancellationToken) {
 }
 
 /// Deals with one entry. After an error, whose text is for `/health`, it is last in its queue.
-async fn upload(recorder: &Recorder, uploader: &Uploader, entry: Entry) -> Result<(), String> {
+async fn upload(recorder: &Recorder, uplink: &mut Uplink, entry: Entry) -> Result<(), String> {
     let file = entry.file_name();
     let sent = match on_disk(recorder, &entry, Spool::load).await {
-        Ok(body) => uploader.post::<RecordingReply>(RECORDINGS_PATH, body).await,
+        Ok(body) => uplink.post(&recorder.tailscaled, &entry, body).await,
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             tracing::warn!(file, "a recording was removed from the spool before its upload");
             return settle(recorder, entry, Spool::remove).await;

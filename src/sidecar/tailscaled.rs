@@ -122,6 +122,19 @@ impl Tailscaled {
         }))
     }
 
+    /// Returns the URL with which this node has logged in.
+    ///
+    /// # Errors
+    /// `tailscaled` does not answer.
+    pub async fn login_server(&self) -> Result<String, RequestError> {
+        #[derive(Deserialize)]
+        struct Prefs {
+            #[serde(rename = "ControlURL")]
+            url: String,
+        }
+        Ok(self.get::<Prefs>("prefs").await?.url.trim_end_matches('/').to_owned())
+    }
+
     /// Returns true if Tailnet Lock is on and this node has no signature. Such a node still has its
     /// peers, but they drop its packets.
     ///

@@ -13,7 +13,7 @@ use hydrascale_state::{AUDIT_ARCHIVE_ACTION, Node, State};
 use hydrascale_types::uploads::{
     CAST_HEADER_BYTES_MAX, Ending, RECORDING_BYTES_MAX, RecordingHead, RecordingReply,
 };
-use hydrascale_types::{NodeId, Timestamp, UserId, terminal};
+use hydrascale_types::{NodeId, TailnetId, Timestamp, UserId, terminal};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
@@ -132,6 +132,9 @@ fn prepare(
         return Err(Refusal::invalid(format!(
             "a recording needs a part from 1, and at most {RECORDING_BYTES_MAX} bytes"
         )));
+    }
+    if TailnetId::of(head.sender_node) != state.id() {
+        return Err(Refusal::invalid("the session was recorded in another tailnet".to_owned()));
     }
     let header = Some(split_line(cast).0).filter(|line| line.len() <= CAST_HEADER_BYTES_MAX);
     let claims: Value =

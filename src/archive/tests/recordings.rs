@@ -129,3 +129,12 @@ async fn a_full_archive_refuses_uploads_raises_an_alarm_and_keeps_what_it_has() 
     assert!(world.cluster.state().alarms().any(|(subject, _)| subject == "archive"));
     assert!(world.at(1).cast(&id).await.unwrap() == noise);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_session_of_another_tailnet_is_refused() {
+    let world = World::start().await;
+    let sender_node = world.cluster.create_tailnet("acme").await.state().id().tagged_devices().0;
+    let head = RecordingHead { sender_node, ..world.senders.head(1, DB) };
+    let (status, reason) = world.senders.record(RECORDER, &head, b"").await.unwrap_err();
+    assert!(status == 400 && reason.contains("another tailnet"), "{reason}");
+}

@@ -21,7 +21,11 @@ fn open(dir: &Path) -> Arc<Spool> {
 }
 
 fn write(spool: &Arc<Spool>, text: &str) -> Recording {
-    let sender = Sender { node: 7, address: Ipv4Addr::new(100, 64, 0, 7).into() };
+    let sender = Sender {
+        node: 7,
+        address: Ipv4Addr::new(100, 64, 0, 7).into(),
+        origin: crate::spool::Origin(1),
+    };
     let mut recording = Recording::begin(Arc::clone(spool), sender).unwrap();
     for chunk in text.as_bytes().chunks(16_381) {
         recording.append(chunk).unwrap();

@@ -40,6 +40,7 @@ pub(super) struct Model {
     pub(super) status: Value,
     /// Answer to `whois`.
     pub(super) sender: Option<u64>,
+    pub(super) login_server: &'static str,
     pub(super) gives_tokens: bool,
     /// Status with which the archive refuses the recordings of a sender.
     pub(super) refusals: HashMap<u64, u16>,
@@ -69,6 +70,7 @@ impl Setup {
         let model = Arc::new(Mutex::new(Model {
             status: json!({"BackendState": "Running", "Self": {"Tags": ["tag:recorder"]}}),
             sender: Some(7),
+            login_server: "https://example.com",
             gives_tokens: true,
             refusals: HashMap::new(),
             uploads: VecDeque::new(),
@@ -194,6 +196,7 @@ async fn local_api(State(model): State<Shared>, uri: Uri) -> Result<Json<Value>,
     let model = model.lock();
     match uri.path().trim_start_matches("/localapi/v0/") {
         "status" => Ok(Json(model.status.clone())),
+        "prefs" => Ok(Json(json!({"ControlURL": model.login_server}))),
         "whois" => {
             let id = model.sender.ok_or(StatusCode::NOT_FOUND)?;
             Ok(Json(json!({"Node": {"ID": id, "Addresses": [format!("100.64.0.{id}/32")]}})))
