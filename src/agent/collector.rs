@@ -194,6 +194,10 @@ impl<'a> Collector<'a> {
             self.events = Some(Events::open()?);
             was_tracking = blocking(kernel::set_up).await?;
             listed = blocking(kernel::list).await;
+            // A dump reaps expired entries, whose last events would count as new connections.
+            if let (Past::Unlogged, Some(events)) = (&self.past, &mut self.events) {
+                let _ = events.drain(&mut Vec::new());
+            }
             tracing::info!("following the kernel's connections");
         } else {
             tracing::info!("tailscaled is in userspace mode, so reports have no ports, only peers");
