@@ -17,6 +17,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{Mutex, OnceCell};
 use tokio::time::Instant;
 
+use crate::status::check_running;
 use crate::tailscaled::{RequestError, Tailscaled};
 
 /// Time for which a token is used. It is valid for five minutes, and this host's clock may be wrong.
@@ -29,7 +30,7 @@ const WAIT_MIN: Duration = Duration::from_secs(1);
 const WAIT_MAX: Duration = Duration::from_hours(1);
 /// Maximum size of a reply, which has a few fields.
 const REPLY_BYTES_MAX: usize = 16 << 10;
-/// Maximum length of a reason in a log line; a proxy may send a whole page.
+/// Maximum length of a reason in a log line.
 const REASON_CHARS_MAX: usize = 300;
 const FORBIDDEN: u16 = 403;
 
@@ -135,11 +136,20 @@ impl Uploader {
             return Ok(token.clone());
         }
         let requested = Instant::now();
-        let text = self.tailscaled.id_token(AUDIENCE).await.map_err(no_token)?;
+        let text = match self.tailscaled.id_token(AUDIENCE).await {
+            Ok(text) => text,
+            Err(error) => return Err(self.not_running().await.unwrap_or_else(|| no_token(error))),
+        };
         let issuer = issuer(&text).ok_or_else(|| {
             UploadError::Later("the identity token from tailscaled names no issuer".to_owned())
         })?;
         Ok(cached.insert(Token { text, issuer, requested }).clone())
+    }
+
+    async fn not_running(&self) -> Option<UploadError> {
+        let status: serde_json::Value = self.tailscaled.get("status?peers=false").await.ok()?;
+        let reason = check_running(status["BackendState"].as_str()?).err()?;
+        Some(UploadError::Later(reason.to_string()))
     }
 }
 
@@ -184,6 +194,7 @@ async fn read_reply(mut response: Response) -> reqwest::Result<Vec<u8>> {
 }
 
 fn refusal(status: StatusCode, wait: Option<Duration>, reply: &[u8]) -> UploadError {
+    let reply = if reply.starts_with(b"<") { b"a web page; see `tailscale status`" } else { reply };
     let reason: String = (String::from_utf8_lossy(reply).trim().chars())
         .map(|char| if char.is_control() { ' ' } else { char })
         .take(REASON_CHARS_MAX)
