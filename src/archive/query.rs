@@ -7,7 +7,7 @@ mod usage;
 use std::net::IpAddr;
 
 use hydrascale_api_types::archive as api;
-use hydrascale_peer_proto::archive::v1::{Block, Party};
+use hydrascale_peer_proto::archive::v1::{Block, Party, Usage};
 use hydrascale_policy::explain::{ExplainErrorReason, Reference, only_node, only_user};
 use hydrascale_state::State;
 
@@ -15,6 +15,7 @@ pub use self::connections::ConnectionFilter;
 pub use self::recordings::RecordingFilter;
 pub(crate) use self::recordings::{audit_record, audit_target, render_recording};
 use crate::Error;
+use crate::segment::user_entry;
 
 /// A node or a tag, as the records have it. The node may have been renamed or deleted.
 #[derive(Clone, Debug)]
@@ -55,16 +56,23 @@ impl NodeFilter {
                 .is_some_and(|name| *name == party.node || party.tags.contains(name))
     }
 
+    /// Returns true if a node has ever reported under this name or tag.
+    fn has_named(&self, usage: &Usage) -> bool {
+        self.name.as_ref().is_some_and(|name| usage.names.contains(name))
+    }
+
     fn may_be_in(&self, block: &Block) -> bool {
         self.id == Some(block.node_id)
             || self.name.as_ref().is_some_and(|name| block.names.contains(name))
     }
 }
 
-/// A person, who may have been deleted.
+/// A person, and everybody who had the same name at the time of a record.
 #[derive(Clone, Debug)]
 pub struct UserFilter {
     id: Option<u64>,
+    /// Absent if the person is given by an ID.
+    name: Option<String>,
     /// The text, if nobody has that name at present.
     unknown: Option<String>,
 }
@@ -77,20 +85,31 @@ impl UserFilter {
     pub fn new(state: &State, text: &str) -> Result<Self, Error> {
         let text = text.trim();
         let user = only_user(text, state.users())?;
-        let id = user.map(|user| user.id.0).or_else(|| Reference::of(text).number());
-        Ok(Self { id, unknown: user.is_none().then(|| text.to_owned()) })
+        let number = Reference::of(text).number();
+        let typed = || text.trim_start_matches("name:").trim_end_matches('@').to_owned();
+        Ok(Self {
+            id: user.map(|user| user.id.0).or(number),
+            name: number.is_none().then(|| user.map_or_else(typed, |user| user.login_name())),
+            unknown: user.is_none().then(|| text.to_owned()),
+        })
     }
 
     fn matches(&self, party: &Party) -> bool {
-        let is_named = |text: &String| {
-            party.user.eq_ignore_ascii_case(text.trim_start_matches("name:").trim_end_matches('@'))
-        };
+        let is_named = |name: &String| party.user.eq_ignore_ascii_case(name);
         party.user_id != 0
-            && (self.id == Some(party.user_id) || self.unknown.as_ref().is_some_and(is_named))
+            && (self.id == Some(party.user_id) || self.name.as_ref().is_some_and(is_named))
     }
 
     fn may_be_in(&self, block: &Block) -> bool {
-        self.id.is_none_or(|id| block.user_ids.contains(&id))
+        self.id.is_some_and(|id| block.user_ids.contains(&id))
+            || self.name.as_ref().is_some_and(|name| block.names.contains(&user_entry(name)))
+    }
+
+    fn warning(&self) -> Option<String> {
+        let name = self.unknown.as_ref().filter(|_| self.name.is_some())?;
+        Some(format!(
+            "no user is named {name:?} now; the user's ID also finds records under other names"
+        ))
     }
 }
 

@@ -18,13 +18,20 @@ pub(crate) fn encode_block(node_id: u64, entries: &Entries) -> io::Result<Block>
     let reporters = BTreeSet::from_iter(entries.reports.iter().map(|report| report.reporter));
     let own = reporters.into_iter().map(|index| party(entries, index));
     let names = own.flat_map(|party| party.tags.iter().chain([&party.node]));
+    let users = entries.parties.iter().filter(|party| party.user_id != 0);
+    let names = names.cloned().chain(users.map(|party| user_entry(&party.user)));
     let user_ids = entries.parties.iter().map(|party| party.user_id).filter(|id| *id != 0);
     Ok(Block {
         node_id,
-        names: BTreeSet::from_iter(names).into_iter().cloned().collect(),
+        names: BTreeSet::from_iter(names).into_iter().collect(),
         user_ids: BTreeSet::from_iter(user_ids).into_iter().collect(),
         entries: zstd::bulk::compress(&entries.encode_to_vec(), 0)?.into(),
     })
+}
+
+/// Returns the form in which a user's name is among the names of a block.
+pub(crate) fn user_entry(name: &str) -> String {
+    format!("user:{}", name.to_ascii_lowercase())
 }
 
 /// Blocks are authenticated before they are decoded, so their size needs no limit.

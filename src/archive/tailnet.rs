@@ -65,6 +65,9 @@ impl Archive {
     }
 }
 
+pub(crate) const NEARLY_FULL: &str =
+    "has used 90 % of its room or more; while it is full, it refuses new records";
+
 pub(crate) fn age_max(state: &State) -> Duration {
     state.settings().map_or(Duration::MAX, |settings| settings.archive_age_max)
 }
@@ -102,6 +105,13 @@ impl TailnetArchive {
     /// Returns the most that this tailnet can use.
     pub(crate) fn quota(&self) -> u64 {
         self.state.quota(Quota::ArchiveBytes).unwrap_or(u64::MAX).min(self.store().bytes_max)
+    }
+
+    /// Adds a warning if uploads are refused, or will be soon.
+    pub(crate) async fn warn_if_full(&self) {
+        if self.room().await.is_ok_and(|[used, max]| used >= max / 10 * 9) {
+            self.warnings.lock().insert(format!("the archive {NEARLY_FULL}"));
+        }
     }
 
     pub(crate) async fn check_room(&self, bytes: u64) -> Result<(), Error> {

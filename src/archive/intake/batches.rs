@@ -87,9 +87,9 @@ impl Intake {
     pub(super) async fn report_room(&self, archive: &TailnetArchive) {
         let Ok([used, max]) = archive.room().await else { return };
         if used >= max / 10 * 9 {
-            let problem = "it has used 90 % of its room; once it is full, agents and recorders must keep their records";
+            let problem = format!("it {}", crate::tailnet::NEARLY_FULL);
             self.cluster
-                .raise_alarm(ALARM_SUBJECT, &Alarm::new(FindingCode::ArchiveFull, problem))
+                .raise_alarm(ALARM_SUBJECT, &Alarm::new(FindingCode::ArchiveFull, &problem))
                 .await;
         } else if used < max / 10 * 8 {
             self.cluster.clear_alarm(ALARM_SUBJECT).await;

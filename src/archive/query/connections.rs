@@ -109,14 +109,16 @@ impl ConnectionFilter {
         is_place && (is_port || flow.target() == Target::Peer)
     }
 
-    /// Returns true if connections that match would have reached this node.
-    fn concerns(&self, node: &Node) -> bool {
+    /// Returns true if connections that match would have reached this node. Without a destination,
+    /// only nodes with an agent count.
+    fn concerns(&self, node: &Node, usage: Option<&Usage>) -> bool {
         let own = [node.ipv4.map(IpAddr::from), node.ipv6.map(IpAddr::from)];
         let (exits, subnets): (Vec<&IpNet>, Vec<&IpNet>) =
             node.approved_routes.iter().partition(|route| route.prefix_len() == 0);
         match &self.to {
-            Destination::Any => false,
+            Destination::Any => usage.is_some(),
             Destination::Internet => !exits.is_empty(),
+            Destination::Node(filter) if usage.is_some_and(|usage| filter.has_named(usage)) => true,
             Destination::Node(filter) => filter.matches(&Party {
                 node_id: node.id.0,
                 node: node.given_name.clone(),
@@ -244,6 +246,8 @@ impl TailnetArchive {
         });
         let [since, until] = filter.period;
         let mut warnings = self.blind_spots(&filter, &usage);
+        warnings.extend(filter.user.as_ref().and_then(UserFilter::warning));
+        self.warn_if_full().await;
         warnings.extend(self.warnings());
         Ok(Connections { since, until, rows, warnings })
     }
@@ -307,9 +311,8 @@ impl TailnetArchive {
         let [since, until] = filter.period;
         let (mut silent, mut with_gaps, mut per_peer, mut hidden) =
             (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-        for node in
-            self.state.nodes().filter(|node| filter.concerns(node) && node.created_at < until)
-        {
+        let concerned = |node: &Node| filter.concerns(node, usage.get(&node.id.0));
+        for node in self.state.nodes().filter(|node| concerned(node) && node.created_at < until) {
             let name = &node.given_name;
             let Some(usage) = usage.get(&node.id.0) else {
                 silent.push(name.clone());
@@ -346,15 +349,15 @@ impl TailnetArchive {
         let off = is_off.then(|| {
             "connection logs are off; the setting connection_logs.enabled turns them on".to_owned()
         });
-        off.into_iter().chain(warnings).collect()
+        let unreported = (!is_off && usage.is_empty() && matches!(filter.to, Destination::Any))
+            .then(|| "no agent has reported yet".to_owned());
+        off.into_iter().chain(unreported).chain(warnings).collect()
     }
 }
 
 /// Returns the shards of the nodes that have ever matched.
 fn shards_of(filter: &NodeFilter, usage: &BTreeMap<u64, Usage>) -> HashSet<String> {
-    let has_name =
-        |usage: &Usage| filter.name.as_ref().is_some_and(|name| usage.names.contains(name));
-    let named = usage.iter().filter(|(_, usage)| has_name(usage)).map(|(node, _)| *node);
+    let named = usage.iter().filter(|(_, usage)| filter.has_named(usage)).map(|(node, _)| *node);
     named.chain(filter.id).map(key::shard).collect()
 }
 

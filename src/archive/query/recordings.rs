@@ -118,6 +118,8 @@ impl TailnetArchive {
         all.sort_by_key(|recording| {
             std::cmp::Reverse((recording.ended_ms, split_id(&recording.id).1))
         });
+        self.warn_if_full().await;
+        let of_user = filter.user.as_ref().and_then(UserFilter::warning);
         Ok(RecordingList {
             has_more: all.len() > filter.limit,
             recordings: all
@@ -125,7 +127,7 @@ impl TailnetArchive {
                 .take(filter.limit)
                 .map(|stored| render_recording(stored, shows_commands))
                 .collect(),
-            warnings: self.warnings(),
+            warnings: of_user.into_iter().chain(self.warnings()).collect(),
         })
     }
 

@@ -77,6 +77,7 @@ impl TailnetArchive {
         }));
         agents.sort_by(|one, other| one.node.cmp(&other.node));
         let [used_bytes, max_bytes] = self.room().await?;
+        self.warn_if_full().await;
         let settings = self.state.settings();
         Ok(ArchiveStatus {
             in_bucket: self.store().is_bucket(),

@@ -30,9 +30,18 @@ async fn a_late_report_names_the_person_who_had_the_address_at_the_time() {
         world.lines(1, "tag:db").await,
         ["ann db:1 1", "ann db:2 1", "ann db:3 1", "bob db:1 1"]
     );
-    let mut filter = world.filter("db:1");
-    filter.user = Some(UserFilter::new(&world.cluster.state(), "Ann").unwrap());
-    assert_eq!(lines(&world.at(1).connections(filter).await.unwrap()), ["ann db:1 1"]);
+    let of_ann = async || {
+        let mut filter = world.filter("*:1");
+        filter.user = Some(UserFilter::new(&world.cluster.state(), "Ann").unwrap());
+        let found = world.at(1).connections(filter).await.unwrap();
+        assert_eq!(lines(&found), ["ann db:1 1"]);
+        found.warnings.join("\n")
+    };
+    assert!(of_ann().await.contains("the user's ID"));
+    world.cluster.ok(op::create_user("ann")).await;
+    world.control.advance(DAY);
+    world.cluster.ok(op::tick()).await;
+    assert!(of_ann().await.contains("missing or incomplete for db"), "also without a destination");
 }
 
 #[tokio::test(start_paused = true)]
