@@ -5,6 +5,7 @@
 mod archive;
 mod balancer;
 mod bucket;
+mod client_updates;
 mod console;
 mod costs;
 mod crash;
@@ -77,6 +78,7 @@ fn main() -> ExitCode {
         sso::group(),
         streams::group(),
         archive::group(),
+        client_updates::group(),
         tailnet::group(),
         tailnets::group(),
         tailscaled::group(),

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::id::id_as_text;
+use crate::nodes::updates::missing_release;
 use crate::schema::Time;
 
 /// Empty object: the response of operations without a result.
@@ -329,12 +330,16 @@ pub struct NodeJson {
     pub tags: Vec<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_approval: bool,
+    /// Version that the tailnet recommends or requires; only if the node runs an older one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recommended_version: Option<String>,
 }
 
 impl NodeJson {
     /// Creates the object of a node. A connected node was last seen now, not when its previous map
     /// stream ended: scripts expire nodes by this time. The list of nodes is cached, so
-    /// [`State::differing_nodes`] must compare all that this function reads from the state.
+    /// [`State::differing_nodes`] must compare all that this function reads from the state,
+    /// except the recommended version.
     pub fn new(state: &State, node: &Node, view: NodeView<'_>, now: Timestamp) -> Self {
         let online = state.is_connected(node);
         let last_seen = state.disconnected_since(node).unwrap_or(now);
@@ -362,6 +367,7 @@ impl NodeJson {
             multiple_connections: state.is_duplicated(node.id),
             tags: node.tags.clone(),
             awaits_approval: node.awaits_approval,
+            recommended_version: missing_release(state, node).map(|release| release.to_string()),
         }
     }
 }

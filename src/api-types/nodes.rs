@@ -2,6 +2,7 @@
 
 pub mod attributes;
 pub mod c2n;
+pub mod updates;
 
 use hydrascale_state::rights::Area::{Devices, Routes};
 use hydrascale_types::Timestamp;

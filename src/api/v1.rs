@@ -9,6 +9,7 @@ pub(crate) mod audit;
 pub(crate) mod c2n;
 pub(crate) mod certificate;
 mod client_dns;
+mod client_updates;
 pub(crate) mod cluster;
 pub(crate) mod confirmations;
 pub(crate) mod creators;

@@ -11,6 +11,7 @@ use tokio::time::{Instant, interval_at};
 
 /// Delay before the first line, and interval between updates.
 const DISPLAY_INTERVAL: Duration = Duration::from_secs(1);
+const BAR_COLUMNS: usize = 30;
 
 /// Progress display on a terminal, or none.
 pub struct Progress<'a>(Option<&'a mut dyn Write>);
@@ -47,6 +48,19 @@ impl<'a> Progress<'a> {
             display(err, "\n");
         }
         done
+    }
+
+    /// Draws a bar over the previous one.
+    pub(crate) fn bar(self, done: usize, total: usize, noun: &str) {
+        if let Some(err) = self.0 {
+            let filled = "#".repeat(BAR_COLUMNS * done / total.max(1));
+            display(err, &format!("\r[{filled:-<BAR_COLUMNS$}] {done} of {total} {noun}"));
+        }
+    }
+
+    /// Ends the line of a bar.
+    pub(crate) fn end_bar(self) {
+        self.0.into_iter().for_each(|err| display(err, "\n"));
     }
 
     /// Like [`Self::run`], for blocking work, which runs on a separate thread.
@@ -160,6 +174,13 @@ mod tests {
             count.bytes()
         });
         assert_eq!(done.await.unwrap(), 4);
+    }
+
+    #[test]
+    fn a_bar_fills_in_proportion() {
+        let mut err = Vec::new();
+        Progress::new(Some(&mut err)).bar(1, 3, "nodes");
+        assert_eq!(err, b"\r[##########--------------------] 1 of 3 nodes");
     }
 
     #[test]

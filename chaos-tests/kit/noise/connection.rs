@@ -189,7 +189,7 @@ impl Connection {
     }
 
     /// Like [`Connection::update`], with the fields of `MapRequest` that describe the node.
-    pub(super) async fn update_with(&mut self, fields: Value) -> Result<()> {
+    pub async fn update_with(&mut self, fields: Value) -> Result<()> {
         let mut body = self.map_request(fields);
         body["OmitPeers"] = true.into();
         self.post("/machine/map", &body).await.map(drop)
@@ -210,7 +210,7 @@ impl Connection {
     }
 
     /// Like [`Connection::stream`], with the fields of `MapRequest` that describe the node.
-    pub(super) async fn stream_with(&mut self, fields: Value) -> Result<MapStream> {
+    pub async fn stream_with(&mut self, fields: Value) -> Result<MapStream> {
         let mut body = self.map_request(fields);
         body["Stream"] = true.into();
         body["KeepAlive"] = true.into();
@@ -230,6 +230,15 @@ impl Connection {
     pub async fn post(&mut self, path: &str, body: &Value) -> Result<Vec<u8>> {
         let mut answer = self.request(path, body).await?;
         read_all(&mut answer).await
+    }
+
+    /// Answers the `PingRequest` of a map stream with status 200 and this body.
+    pub async fn answer(&self, ping: &Value, body: &Value) -> Result<()> {
+        let request = Request::post(ping["URL"].as_str().unwrap_or_default()).body(())?;
+        let (answer, mut send) = self.requests().ready().await?.send_request(request, false)?;
+        send.send_data(Bytes::from(format!("HTTP/1.1 200 OK\r\n\r\n{body}")), true)?;
+        answer.await?;
+        Ok(())
     }
 
     async fn request(&mut self, path: &str, body: &Value) -> Result<RecvStream> {

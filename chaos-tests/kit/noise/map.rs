@@ -40,6 +40,17 @@ impl MapStream {
         Ok(None)
     }
 
+    /// Returns the next `PingRequest`, which is part of a keep-alive.
+    pub async fn next_request(&mut self) -> Result<Value> {
+        while let Some(packed) = self.next_packed().await? {
+            let mut message: Value = with_json(&packed, |json| Ok(serde_json::from_slice(json)?))?;
+            if message["PingRequest"].is_object() {
+                return Ok(message["PingRequest"].take());
+            }
+        }
+        bail!("the map stream ended")
+    }
+
     /// Like [`MapStream::next`], but returns every message, still compressed.
     pub(crate) async fn next_packed(&mut self) -> Result<Option<Bytes>> {
         loop {

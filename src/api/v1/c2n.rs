@@ -14,7 +14,7 @@ use crate::error::{ApiError, ApiResult, ErrorKind};
 use crate::routes::{Path, Routes};
 
 /// Time that a client has to answer: less than the default timeout of the command line.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
 /// Maximum length of a client's text in an error, in characters: errors are logged.
 const QUOTED_CHARS_MAX: usize = 200;
 
@@ -101,9 +101,13 @@ fn body(http: &[u8]) -> Result<String, AnswerError> {
 }
 
 fn refused(node: &Node, text: &str) -> ApiError {
-    let text: String = text.trim().chars().take(QUOTED_CHARS_MAX).collect();
-    let detail = format!("node {} did not execute the request: {text:?}", node.given_name);
+    let detail = format!("node {} did not execute the request: {}", node.given_name, quoted(text));
     ApiError::new(ErrorKind::BadGateway, detail)
+}
+
+/// Returns the start of a client's text, in quotes and with escapes.
+pub(super) fn quoted(text: &str) -> String {
+    format!("{:?}", String::from_iter(text.trim().chars().take(QUOTED_CHARS_MAX)))
 }
 
 /// Replaces the characters that control a terminal or are invisible, except line breaks and tabs.

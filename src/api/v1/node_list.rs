@@ -15,6 +15,7 @@ use axum::body::Body;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use bytes::{Bytes, BytesMut};
+use hydrascale_api_types::nodes::updates::recommended_release;
 use hydrascale_api_types::{NodeJson, NodeView};
 use hydrascale_state::{RouteTable, State};
 use hydrascale_types::{NodeId, Timestamp};
@@ -67,7 +68,10 @@ struct Encoded {
 impl Encoded {
     /// Updates the list; after a failure the list is empty.
     fn update(&mut self, state: Arc<State>, second: Timestamp) -> serde_json::Result<()> {
-        let old = std::mem::take(self);
+        let mut old = std::mem::take(self);
+        if recommended_release(&old.state) != recommended_release(&state) {
+            old = Self::default();
+        }
         let routes = RouteTable::of(&state);
         let mut changed = state.differing_nodes(&old.state);
         changed.extend(routes.differing_nodes(&old.routes));

@@ -19,7 +19,7 @@ use hydrascale_proto::state::v1::{
 use hydrascale_state::{Node, RouteTable, State, tags_not_permitted};
 use hydrascale_types::{NodeId, Timestamp, UserId};
 
-use super::{attributes, c2n, device_approval, stolen};
+use super::{attributes, c2n, client_updates, device_approval, stolen};
 use crate::blocking::run_blocking;
 use crate::body::{Params, RawBody, parse_id};
 use crate::call::Call;
@@ -41,6 +41,7 @@ pub(crate) fn routes() -> Routes {
         .serve(endpoints::SET_APPROVED_ROUTES, set_approved_routes)
         .merge(attributes::routes())
         .merge(c2n::routes())
+        .merge(client_updates::routes())
         .serve(endpoints::BACKFILL_NODE_IPS, backfill_addresses)
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use hydrascale_api_types::nodes::updates::missing_release;
 use hydrascale_api_types::v2::devices::{
     ClientSupports, Connectivity, DeviceJson, Distro, Latency, RoutesResponse,
 };
@@ -144,7 +145,7 @@ impl<'a> DeviceView<'a> {
             node_key: node.node_key,
             os: hostinfo.os.clone(),
             client_version: hostinfo.ipn_version.clone(),
-            update_available: false,
+            update_available: missing_release(state, node).is_some(),
             blocks_incoming_connections: hostinfo.shields_up,
             tailnet_lock_key: lock_key.unwrap_or_default(),
             tailnet_lock_error: lock_error.unwrap_or_default().to_owned(),

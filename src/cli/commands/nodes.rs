@@ -8,6 +8,7 @@ mod prune;
 mod select;
 mod show;
 mod stolen;
+mod update;
 
 use std::net::Ipv4Addr;
 
@@ -43,6 +44,7 @@ pub use self::prune::PruneArgs;
 pub use self::select::{NodeArgs, NodesArgs};
 pub(crate) use self::select::{find_filter, find_id, with_node_id};
 pub(crate) use self::show::{Section, if_allowed};
+pub use self::update::UpdateArgs;
 pub use super::attributes::AttributesCommand;
 pub use super::device_approval::ApprovalCommand;
 
@@ -127,6 +129,11 @@ pub enum NodesCommand {
     /// Lists the nodes, and asks before it deletes them. A connected node is never deleted. The
     /// setting node.prune_after does this automatically.
     Prune(PruneArgs),
+    /// Ask nodes to update Tailscale, in stages
+    ///
+    /// Starts with one node, and stops if a node does not come back. The routers of a subnet are
+    /// updated one after another. Fails unless every chosen node was updated.
+    Update(UpdateArgs),
     /// Add, remove or replace tags; for example, `nodes tag web tag:prod` adds a tag
     Tag(TagArgs),
     /// Approve nodes that are waiting for device approval
@@ -223,6 +230,7 @@ pub async fn run(
         NodesCommand::Deleted => deleted::list_nodes(context).await,
         NodesCommand::Restore(args) => deleted::restore_nodes(args, context).await,
         NodesCommand::Prune(args) => prune::run(args, context).await,
+        NodesCommand::Update(args) => update::run(args, context).await,
         NodesCommand::Tag(mut args) => {
             args.take_tags()?;
             let request = |id| (SET_TAGS.call([&id]), args.request());

@@ -63,6 +63,7 @@ struct NodeCounts {
     total: usize,
     online: usize,
     expired: usize,
+    outdated: usize,
     awaiting_approval: usize,
 }
 
@@ -172,6 +173,11 @@ impl Status {
         if let Some(NodeCounts { total, online, expired, .. }) = &self.nodes {
             lines.push(format!("Nodes:   {total} ({online} online, {expired} expired)"));
         }
+        if let Some(count @ 1..) = self.nodes.as_ref().map(|nodes| nodes.outdated) {
+            lines.push(format!(
+                "Clients: {count} outdated (see `hydrascale nodes list --outdated`)"
+            ));
+        }
         if let Some(count @ 1..) = self.routes.as_ref().map(|routes| routes.offline) {
             lines.push(format!("Routes:  {count} offline (see `hydrascale routes list`)"));
         }
@@ -207,6 +213,7 @@ impl NodeCounts {
             total: nodes.len(),
             online: nodes.iter().filter(|node| node.online).count(),
             expired: nodes.iter().filter(|node| is_expired(node)).count(),
+            outdated: nodes.iter().filter(|node| node.recommended_version.is_some()).count(),
             awaiting_approval: nodes.iter().filter(|node| node.awaits_approval).count(),
         }
     }

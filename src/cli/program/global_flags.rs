@@ -59,6 +59,7 @@ const WITH_TABLES: &[&str] = &[
     "dns get",
     "dns settings",
     "nodes prune",
+    "nodes update",
     "policy access",
     "settings get",
     "settings reset",

@@ -18,7 +18,7 @@ const TARGET_VERBS: [&str; 7] =
 /// Commands whose second argument narrows the first one.
 const ONE_TARGET: [&str; 1] = ["services approve"];
 /// Flags for a length of time without a fixed start, which a date cannot express.
-const LENGTHS: [&str; 5] = ["for", "idle-limit", "max", "to", "wait"];
+const LENGTHS: [&str; 6] = ["for", "idle-limit", "max", "timeout", "to", "wait"];
 
 /// Fails with the problems that `check` finds in all listed commands.
 fn check_tree(check: impl Fn(&str, &Command) -> Vec<String>) {

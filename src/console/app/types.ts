@@ -12,8 +12,6 @@ type Node = Api.Node & Required<Pick<Api.Node, 'user' | 'expiry' | 'preAuthKey' 
 export interface Machine extends Node {
   /** Absent if the key of the session is limited to users or tags. */
   device?: Device;
-  /** Added by the console: the newest release in the tailnet, if the machine runs an older one. */
-  newerRelease?: string;
 }
 
 export type Device = Api.Device & { clientConnectivity: Api.Connectivity; sshEnabled: boolean };

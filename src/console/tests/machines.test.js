@@ -8,7 +8,6 @@ import { facetsOf, toggled } from '../app/machines/facets';
 import { parseFilter } from '../app/machines/filter';
 import { guidesFor } from '../app/machines/guides';
 import { offersOf } from '../app/machines/routes';
-import { markOutdated } from '../app/machines/versions';
 import { inDays } from '../app/text';
 
 const machine = (fields, device) => ({
@@ -33,7 +32,7 @@ test('an export contains no formula', () => {
 
 test('the count of a choice is the number of nodes that its word finds', () => {
   const machines = [
-    machine({}, { clientVersion: '1.90.10', os: 'macOS' }),
+    machine({ recommendedVersion: '1.92.0' }, { clientVersion: '1.90.10', os: 'macOS' }),
     machine({ tags: ['tag:web', 'tag:db'], expiry: inDays(2) }, { sshEnabled: true }),
     machine({ user: { name: 'Bob', suspensionReason: 'a reason' } }),
   ];
@@ -47,14 +46,6 @@ test('the count of a choice is the number of nodes that its word finds', () => {
 test('a choice changes only its own word of the query', () => {
   assert.equal(toggled('web os:linux -os:ios', 'os', 'macos'), 'web os:linux,macos -os:ios');
   assert.equal(toggled('OS:Linux web', 'os', 'linux'), 'web');
-});
-
-test('a node is outdated if another one runs a newer stable release', () => {
-  const machines = ['1.98.4', '1.100.0', '1.100.2', '1.101.7', ''].map((version) =>
-    machine({}, { clientVersion: version }),
-  );
-  markOutdated(machines);
-  assert.equal(machines.map((node) => node.newerRelease).join(), '1.100,,,,');
 });
 
 test('each obstacle is explained, and its node is not connected', () => {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use data_encoding::BASE64URL_NOPAD;
 use hydrascale_api_types::inventory::DetailedNode;
+use hydrascale_api_types::nodes::updates::recommended_release;
 use hydrascale_api_types::{NodeJson, NodeView};
 use hydrascale_state::{RouteTable, State};
 use hydrascale_types::{NodeId, Timestamp};
@@ -57,6 +58,7 @@ impl Chunks {
         let mut old = std::mem::take(self);
         // These are part of every device.
         if old.base_domain != base_domain
+            || recommended_release(&old.state) != recommended_release(&state)
             || old.state.lock() != state.lock()
             || old.state.derp_map().regions != state.derp_map().regions
         {

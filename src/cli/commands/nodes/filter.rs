@@ -1,22 +1,25 @@
-//! The filters of `nodes list` that the command line applies.
+//! The filters of `nodes list` and `nodes update` that the command line applies.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use hydrascale_api_types::NodeJson;
-use hydrascale_api_types::v2::devices::DeviceJson;
+use hydrascale_api_types::v2::OWN_TAILNET;
+use hydrascale_api_types::v2::devices::{DeviceJson, LIST_DEVICES};
 use hydrascale_net::clock;
 
 use super::list::{is_expired, suspension};
+use crate::context::Context;
 use crate::time;
 
-/// Conditions that a listed node must all meet.
+/// Conditions that a selected node must all meet.
 #[derive(Debug, Args)]
 pub(super) struct Filter {
-    /// Show only nodes with this tag; can be repeated
+    /// Only nodes with this tag; can be repeated
     #[arg(long = "tag", value_name = "TAG")]
     with_tags: Vec<String>,
-    /// Show only nodes in this state; can be repeated
+    /// Only nodes in this state; can be repeated
     #[arg(long = "state", value_name = "STATE")]
     states: Vec<State>,
     /// Same as --state online
@@ -28,13 +31,16 @@ pub(super) struct Filter {
     /// Same as --state expired
     #[arg(long)]
     expired: bool,
-    /// Show only nodes with this operating system, such as linux, macOS or windows
+    /// Only nodes below the version in the setting node.client_version.recommended
+    #[arg(long)]
+    pub(super) outdated: bool,
+    /// Only nodes with this operating system, such as linux, macOS or windows
     #[arg(long)]
     os: Option<String>,
-    /// Show only nodes not seen for this long or since this date, such as 30d or 2027-01-31
+    /// Only nodes not seen for this long or since this date, such as 30d or 2027-01-31
     #[arg(long, value_name = "TIME", value_parser = time::parse_age)]
     not_seen: Option<Duration>,
-    /// Show only nodes seen within this time or since this date, such as 1h or 2027-01-31
+    /// Only nodes seen within this time or since this date, such as 1h or 2027-01-31
     #[arg(long, value_name = "TIME", value_parser = time::parse_age)]
     seen: Option<Duration>,
 }
@@ -62,12 +68,30 @@ impl State {
 }
 
 impl Filter {
-    /// Returns true if [`Self::selects`] needs the node as a device of API v2.
-    pub(super) const fn needs_device(&self) -> bool {
-        self.os.is_some()
+    /// Returns the selected nodes, and all devices of API v2 by their IDs if the filter or the caller
+    /// needs them.
+    pub(super) async fn apply(
+        &self,
+        mut nodes: Vec<NodeJson>,
+        needs_devices: bool,
+        context: &mut Context<'_, '_>,
+    ) -> anyhow::Result<(Vec<NodeJson>, BTreeMap<String, DeviceJson>)> {
+        let mut devices = BTreeMap::new();
+        if needs_devices || self.os.is_some() {
+            let answer = context.api()?.call(LIST_DEVICES.call([&OWN_TAILNET])).await?;
+            devices.extend(answer.devices.into_iter().map(|device| (device.id.clone(), device)));
+        }
+        if self.outdated && nodes.iter().all(|node| node.recommended_version.is_none()) {
+            context.out.hint(
+                "No node is below the recommended version; to set one, run `hydrascale settings set \
+                 node.client_version.recommended VERSION`",
+            );
+        }
+        nodes.retain(|node| self.selects(node, devices.get(&node.id.to_string())));
+        Ok((nodes, devices))
     }
 
-    pub(super) fn selects(&self, node: &NodeJson, device: Option<&DeviceJson>) -> bool {
+    fn selects(&self, node: &NodeJson, device: Option<&DeviceJson>) -> bool {
         let has_tag = |wanted: &String| {
             let mut tags = node.tags.iter();
             tags.any(|tag| tag == wanted || tag.strip_prefix("tag:") == Some(wanted))
@@ -86,6 +110,7 @@ impl Filter {
         self.with_tags.iter().all(has_tag)
             && flags.into_iter().all(|(is_set, state)| !is_set || state.is_of(node))
             && self.states.iter().all(|state| state.is_of(node))
+            && (!self.outdated || node.recommended_version.is_some())
             && self.os.as_ref().is_none_or(has_os)
             && self.not_seen.is_none_or(|least| absence >= least)
             && self.seen.is_none_or(|most| absence <= most)

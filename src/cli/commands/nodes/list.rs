@@ -1,11 +1,8 @@
 //! The `nodes list` command, with a narrow table, and the tables of headscale's versions.
 
-use std::collections::BTreeMap;
-
 use clap::{Args, ValueEnum};
 use hydrascale_api_types::nodes::LIST_NODES;
-use hydrascale_api_types::v2::OWN_TAILNET;
-use hydrascale_api_types::v2::devices::{DeviceJson, LIST_DEVICES};
+use hydrascale_api_types::v2::devices::DeviceJson;
 use hydrascale_api_types::{NodeJson, UserJson};
 use hydrascale_net::clock;
 
@@ -19,13 +16,13 @@ use crate::time;
 /// Arguments of `nodes list`.
 #[derive(Debug, Args)]
 pub struct ListArgs {
-    /// Show only nodes of the user with this name, email address or ID
+    /// Only nodes of the user with this name, email address or ID
     #[arg(short, long)]
     user: Option<String>,
     /// As --user, with the table of the headscale versions that had namespaces
     #[arg(short, long, hide = true, conflicts_with = "user")]
     namespace: Option<String>,
-    /// Show only nodes that are waiting for device approval
+    /// Only nodes that are waiting for device approval
     #[arg(long)]
     waiting: bool,
     #[command(flatten)]
@@ -74,6 +71,11 @@ const EXPIRY_DAY: Column = ("Expiration", |node| {
 });
 
 const NARROW: &[Column] = &[ID, NAME, OWNER, ADDRESS, STATUS, LAST_SEEN, EXPIRY_DAY];
+
+const OUTDATED: &[ColumnName] = {
+    use ColumnName::{Id, Name, Os, Owner, Status, Version};
+    &[Id, Name, Owner, Os, Version, Status]
+};
 
 /// Column that `--columns` can name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -190,7 +192,7 @@ pub(super) async fn run(
         (None, false, Spelling::Current) => None,
     };
     let user = args.namespace.or(args.user).filter(|name| !name.is_empty());
-    let mut nodes = match (user.as_deref(), old_columns) {
+    let nodes = match (user.as_deref(), old_columns) {
         (Some(name), Some(_)) => {
             let id = users::find_any(context.api()?, name).await?.id;
             let mut nodes = fetch(None, args.waiting, context).await?;
@@ -210,24 +212,23 @@ pub(super) async fn run(
         },
         (None, _) => fetch(None, args.waiting, context).await?,
     };
-    let devices = match args.filter.needs_device()
-        || args.columns.iter().any(|column| column.needs_device())
-    {
-        true => fetch_devices(context).await?,
-        false => BTreeMap::new(),
+    let is_narrow = old_columns.is_none() && !args.wide && !context.is_headscale();
+    let columns = match args.columns.as_slice() {
+        [] if is_narrow && args.filter.outdated => OUTDATED,
+        columns => columns,
     };
+    let needs_devices = columns.iter().any(|column| column.needs_device());
+    let (nodes, devices) = args.filter.apply(nodes, needs_devices, context).await?;
     let device = |node: &NodeJson| devices.get(&node.id.to_string());
-    nodes.retain(|node| args.filter.selects(node, device(node)));
-    if !args.columns.is_empty() {
+    if !columns.is_empty() {
         context.out.widen_tables();
-        let mut table =
-            Table::new(&Vec::from_iter(args.columns.iter().map(|column| column.column().0)));
+        let mut table = Table::new(&Vec::from_iter(columns.iter().map(|column| column.column().0)));
         for node in &nodes {
-            table.row(args.columns.iter().map(|column| column.cell(node, device(node))));
+            table.row(columns.iter().map(|column| column.cell(node, device(node))));
         }
         return context.out.list(&table, &nodes);
     }
-    if old_columns.is_none() && !args.wide && !context.is_headscale() {
+    if is_narrow {
         return context.out.list(&narrow_table(&nodes), &nodes);
     }
     context.out.widen_tables();
@@ -249,7 +250,7 @@ pub(super) fn narrow_table(nodes: &[NodeJson]) -> Table {
     table(NARROW, nodes)
 }
 
-async fn fetch(
+pub(super) async fn fetch(
     user: Option<&str>,
     waiting: bool,
     context: &mut Context<'_, '_>,
@@ -259,14 +260,6 @@ async fn fetch(
         .optional_query("user", user)
         .optional_query("waiting", waiting.then_some(true));
     Ok(context.api()?.call(call).await?.nodes)
-}
-
-/// Returns all nodes as devices of API v2, by their ids.
-async fn fetch_devices(
-    context: &mut Context<'_, '_>,
-) -> anyhow::Result<BTreeMap<String, DeviceJson>> {
-    let answer = context.api()?.call(LIST_DEVICES.call([&OWN_TAILNET])).await?;
-    Ok(answer.devices.into_iter().map(|device| (device.id.clone(), device)).collect())
 }
 
 fn user_name(user: Option<&UserJson>) -> Cell {

@@ -35,7 +35,7 @@ const STATES: Record<string, Test> = {
   disconnected: (machine) => !isConnected(machine),
   expiring: expiresSoon,
   'locked-out': (machine) => machine.device && !!machine.device.tailnetLockError,
-  outdated: (machine) => machine.device && !!machine.newerRelease,
+  outdated: (machine) => !!machine.recommendedVersion,
   suspended: (machine) => !!suspensionOf(machine),
   expired: (machine) => hasPassed(machine.expiry),
   'needs-approval': (machine) => !!machine.awaitsApproval,

@@ -40,12 +40,12 @@ export const SystemIcon = ({ machine }: { machine: Machine }) => (
 export const System = ({ machine }: { machine: Machine }) => (
   <>
     {systemOf(machine)} <span class="quiet">{versionOf(machine)}</span>{' '}
-    {machine.newerRelease && (
+    {machine.recommendedVersion && (
       <span
         class="warning"
         role="img"
         aria-label="Outdated"
-        title={`Outdated: other nodes run ${machine.newerRelease}`}
+        title={`Outdated: update to ${machine.recommendedVersion} or later`}
       >
         <Icon of={CircleArrowUp} />
       </span>

@@ -4,7 +4,6 @@ import { send } from '../api';
 import { type Resource, can, isLimited, read } from '../live';
 import type { ListNodeChangesResponse, NodeChunk } from '../openapi';
 import type { Machine } from '../types';
-import { markOutdated } from './versions';
 
 interface Inventory {
   chunks: NodeChunk[];
@@ -35,7 +34,6 @@ async function loadChanges(path: string, earlier: Inventory = { chunks: [], mach
   const outdated = new Set(removed);
   const chunks = [...earlier.chunks.filter((chunk) => !outdated.has(chunk.digest)), ...added];
   const machines = chunks.flatMap((chunk) => chunk.nodes).map(({ node, device }) => ({ ...node, device }) as Machine);
-  markOutdated(machines);
   return { data: { chunks, machines: byName(machines) } };
 }
 

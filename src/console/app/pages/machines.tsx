@@ -119,7 +119,9 @@ function search(all: Machine[], query: string): { machines: Machine[]; error?: s
 function summary(all: Machine[], shown: Machine[], chosen: Machine[]) {
   const number = ({ length }: Machine[]) => grouped(length);
   const part = chosen.length > 0 ? `${number(chosen)} selected` : `${number(shown.filter(isConnected))} connected`;
-  return `${shown.length < all.length ? `${number(shown)} of ` : ''}${count(all.length, 'node')}, ${part}`;
+  const outdated = shown.filter((machine) => machine.recommendedVersion);
+  const note = outdated.length > 0 && chosen.length === 0 ? `, ${number(outdated)} outdated` : '';
+  return `${shown.length < all.length ? `${number(shown)} of ` : ''}${count(all.length, 'node')}, ${part}${note}`;
 }
 
 function FilterMenu({ facet: { title, key, choices }, query }: { facet: Facet; query: string }) {
