@@ -65,7 +65,7 @@ pub(crate) fn group() -> Group {
         scenario("every page shows its content and passes axe", |context| {
             Box::pin(run(context, "pages", Tls::Off))
         }),
-        scenario("every form works with its defaults, for every role", |context| {
+        scenario("every form works with its defaults", |context| {
             Box::pin(run(context, "forms", Tls::Off))
         }),
         scenario("two members review access, and an auditor exports its history", |context| {
@@ -73,6 +73,9 @@ pub(crate) fn group() -> Group {
         }),
     ];
     let release = [
+        scenario("every role can submit the forms that it sees", |context| {
+            Box::pin(run(context, "forms-roles", Tls::Off))
+        }),
         scenario("forms change only what was edited, and keep what was typed", |context| {
             Box::pin(run(context, "edits", Tls::Off))
         }),
@@ -169,7 +172,7 @@ async fn run(context: Context, script: &str, tls: Tls) -> Result<()> {
     let oidc = match script {
         "provider" => String::new(),
         // These scripts assign the roles themselves.
-        "forms" | "edits" | "sessions" => {
+        "forms" | "forms-roles" | "edits" | "sessions" => {
             Provider::config("") + "webhooks: {allowed_networks: [127.0.0.0/8]}\n"
         }
         _ => Provider::config(&format!("{roles}{refresh}")),

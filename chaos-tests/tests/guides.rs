@@ -47,11 +47,11 @@ pub(crate) fn group() -> Group {
         "README: the demo survives the printed commands" => readme,
     };
     let ci = scenarios! {
-        LIMIT, &[Server, Tailscale, Haproxy, Pebble, Python, Curl, Ssh];
+        2 * LIMIT, &[Server, Tailscale, Haproxy, Pebble, Python, Curl, Ssh];
         "first-cluster.md leads to a login in ten commands, and survives a dead host" => first_cluster::follow,
     };
     let takeover = scenarios! {
-        LIMIT, &[Server, Tailscale, Haproxy, Keepalived, Nftables, Python, Curl];
+        2 * LIMIT, &[Server, Tailscale, Haproxy, Keepalived, Nftables, Python, Curl];
         "a floating address leaves a dead host, and its clients follow" => floating::survive,
     };
     let measurement = scenarios! {

@@ -237,7 +237,7 @@ async function signIn(open, account) {
   return [admin, await admin.page.evaluate(() => sessionStorage.getItem('hydrascale.key'))];
 }
 
-async function tourRoles(open, serverUrl, endpoint) {
+async function tourRoles(open, serverUrl, endpoint, isToured) {
   const [samples, tours] = [new Samples(serverUrl, await administer(OPERATOR), endpoint), []];
   samples.signInAsker = async () => {
     const [asker, key] = await signIn(open, 'asker');
@@ -245,7 +245,7 @@ async function tourRoles(open, serverUrl, endpoint) {
     return key;
   };
   const { grantableRoles } = await samples.send('GET /v1/session');
-  for (const role of grantableRoles) {
+  for (const role of grantableRoles.filter(isToured)) {
     const [admin, key] = await signIn(open, `as-${role}`);
     const { user } = await samples.send('GET /v1/session', undefined, key);
     await samples.send(`POST /v1/user/${user.id}/role/${role}`);
@@ -255,9 +255,15 @@ async function tourRoles(open, serverUrl, endpoint) {
   return tours;
 }
 
-module.exports = async ({ open, serverUrl, program }) => {
+/** The session of the demo has all forms; these roles have few. */
+const isQuick = (role) => ['member', 'network-admin'].includes(role);
+
+module.exports = async ({ open, serverUrl, program }, isToured = isQuick) => {
   const endpoint = await startEndpoint();
-  const [demo, roles] = await Promise.all([tourDemo(open, program, endpoint), tourRoles(open, serverUrl, endpoint)]);
+  const [demo, roles] = await Promise.all([
+    tourDemo(open, program, endpoint),
+    tourRoles(open, serverUrl, endpoint, isToured),
+  ]);
   for (const { samples, submitted } of [demo, ...roles])
     console.log(`${samples.session}:\n  ${[...submitted].join('\n  ')}`);
   assert.deepEqual(

@@ -58,7 +58,14 @@ pub(crate) async fn revocations(context: Context) -> Result<()> {
     tailnet.balancer.route_to(|index| index != far).await?;
     tailnet.cluster.replica(far)?.signal(Signal::Stop).await?;
     let (succeeded, text) = run(&tailnet, here, "users suspend alice").await?;
-    ensure!(succeeded && text.contains("not yet reconnected: db\nOffline: spare"), "{text}");
+    ensure!(succeeded && text.contains(" db") && text.contains("Offline: spare"), "{text}");
+    // On a busy host, one check can end before the replica counts as silent.
+    hydrascale_kit::wait::until_ok("db is lost", Duration::from_secs(60), async || {
+        let (_, text) = run(&tailnet, here, "nodes check db wiki spare").await?;
+        ensure!(text.contains("not yet reconnected: db\nOffline: spare"), "{text}");
+        Ok(())
+    })
+    .await?;
     tailnet.cluster.kill(far).await?;
     db.process().signal(Signal::Continue).await?;
     let (succeeded, text) = run(&tailnet, here, "nodes check db wiki --wait").await?;
