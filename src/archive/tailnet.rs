@@ -110,7 +110,8 @@ impl TailnetArchive {
     /// Adds a warning if uploads are refused, or will be soon.
     pub(crate) async fn warn_if_full(&self) {
         if self.room().await.is_ok_and(|[used, max]| used >= max / 10 * 9) {
-            self.warnings.lock().insert(format!("the archive {NEARLY_FULL}"));
+            let remedy = "lower the setting archive.max_age, or ask the operator for more room";
+            self.warnings.lock().insert(format!("the archive {NEARLY_FULL}: {remedy}"));
         }
     }
 
