@@ -1,6 +1,7 @@
 //! The `status` command.
 
 use hydrascale_api::testing::{TestTailnet, session};
+use hydrascale_state::testing::op;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
@@ -100,4 +101,26 @@ fn a_long_silence_of_a_replica_is_shown_in_minutes() {
     let replica = with_report(|report| report["members"][0]["lastContactMs"] = json!(1_224_321));
     let text = run(&replica, "cluster status --wide").unwrap();
     assert!(text.contains("20m24s ago"), "{text}");
+}
+
+#[test]
+fn outdated_nodes_are_counted_and_an_update_that_chooses_wrongly_fails() {
+    let replica = Replica::start(async |socket| {
+        let world = office().await;
+        world.propose(op::report_hostinfo(1, r#"{"IPNVersion": "1.90.0"}"#)).await;
+        serve(world, socket);
+    });
+    run(&replica, "settings set node.client_version.recommended 1.102.5").unwrap();
+    assert!(run(&replica, "status").unwrap().contains("Clients: 1 outdated"));
+    assert!(run(&replica, "nodes list --outdated").unwrap().contains("1.90.0"));
+    run(&replica, "nodes update --outdated --tag tag:db").unwrap();
+    for (arguments, reason) in [
+        ("--outdated", "1 of 1 node not updated"),
+        ("--tag tag:db", "or --outdated"),
+        ("--outdated --tag tag:dbb", "no node matches"),
+        ("db-1 laptop --tag tag:db", "laptop does not match"),
+    ] {
+        let error = run(&replica, &format!("nodes update {arguments}")).unwrap_err();
+        assert!(error.contains(reason), "{error}");
+    }
 }

@@ -13,8 +13,11 @@ use super::list::{is_expired, suspension};
 use crate::context::Context;
 use crate::time;
 
+pub(super) const NONE_OUTDATED: &str = "None of these nodes is outdated according to the settings \
+                                        node.client_version.*; see `hydrascale settings get`";
+
 /// Conditions that a selected node must all meet.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(super) struct Filter {
     /// Only nodes with this tag; can be repeated
     #[arg(long = "tag", value_name = "TAG")]
@@ -31,7 +34,7 @@ pub(super) struct Filter {
     /// Same as --state expired
     #[arg(long)]
     expired: bool,
-    /// Only nodes below the version in the setting node.client_version.recommended
+    /// Only nodes below the recommended or the minimum version in the settings
     #[arg(long)]
     pub(super) outdated: bool,
     /// Only nodes with this operating system, such as linux, macOS or windows
@@ -68,6 +71,10 @@ impl State {
 }
 
 impl Filter {
+    pub(super) fn with_any_version(&self) -> Self {
+        Self { outdated: false, ..self.clone() }
+    }
+
     /// Returns the selected nodes, and all devices of API v2 by their IDs if the filter or the caller
     /// needs them.
     pub(super) async fn apply(
@@ -81,13 +88,10 @@ impl Filter {
             let answer = context.api()?.call(LIST_DEVICES.call([&OWN_TAILNET])).await?;
             devices.extend(answer.devices.into_iter().map(|device| (device.id.clone(), device)));
         }
-        if self.outdated && nodes.iter().all(|node| node.recommended_version.is_none()) {
-            context.out.hint(
-                "No node is below the recommended version; to set one, run `hydrascale settings set \
-                 node.client_version.recommended VERSION`",
-            );
-        }
         nodes.retain(|node| self.selects(node, devices.get(&node.id.to_string())));
+        if self.outdated && nodes.is_empty() {
+            context.out.hint(NONE_OUTDATED);
+        }
         Ok((nodes, devices))
     }
 

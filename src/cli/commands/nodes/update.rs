@@ -15,7 +15,7 @@ use hydrascale_config::OutputForm;
 use tokio::time::{Instant, sleep};
 
 use self::rollout::{Entry, Outcome, Rollout};
-use super::filter::Filter;
+use super::filter::{Filter, NONE_OUTDATED};
 use super::{list, select};
 use crate::client::{ApiClient, ClientError};
 use crate::commands::users;
@@ -33,7 +33,7 @@ const ANSWERS_TIME: Duration = Duration::from_secs(10);
 #[derive(Debug, Args)]
 pub struct UpdateArgs {
     /// Names, addresses or IDs of the nodes
-    #[arg(value_name = "NODE", required_unless_present = "outdated")]
+    #[arg(value_name = "NODE")]
     nodes: Vec<String>,
     /// Only nodes of this user
     #[arg(short, long, value_parser = NonEmptyStringValueParser::new())]
@@ -53,6 +53,10 @@ pub struct UpdateArgs {
 }
 
 pub(super) async fn run(args: UpdateArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
+    ensure!(
+        args.filter.outdated || !args.nodes.is_empty(),
+        "no node given: add names, or --outdated for all nodes below the recommended version"
+    );
     ensure!(!args.timeout.is_zero(), "--timeout must not be 0: an update takes a minute or more");
     let mut rollout = Rollout::new(chosen(&args, context).await?, args.stage_size.into());
     // headscale has no such command.
@@ -80,18 +84,23 @@ async fn chosen(
     args: &UpdateArgs,
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<Vec<NodeClient>> {
-    let mut named = BTreeSet::new();
-    for text in &args.nodes {
-        named.insert(select::find(context.api()?, text).await?.id);
-    }
     let user = match args.user.clone() {
         Some(text) => Some(users::parameter(context.api()?, text).await?),
         None => None,
     };
     let nodes = list::fetch(user.as_deref(), false, context).await?;
-    let (nodes, _) = args.filter.apply(nodes, false, context).await?;
-    let mut ids = BTreeSet::from_iter(nodes.iter().map(|node| node.id));
-    ids.retain(|id| named.is_empty() || named.contains(id));
+    let (mut nodes, _) = args.filter.with_any_version().apply(nodes, false, context).await?;
+    // A scheduled job with a mistyped tag would otherwise succeed for ever.
+    ensure!(!nodes.is_empty(), "no node matches these filters: check them with `nodes list`");
+    let mut named = BTreeSet::new();
+    for text in &args.nodes {
+        let id = select::find(context.api()?, text).await?.id;
+        ensure!(nodes.iter().any(|node| node.id == id), "{text} does not match the filters");
+        named.insert(id);
+    }
+    nodes.retain(|node| named.is_empty() || named.contains(&node.id));
+    nodes.retain(|node| !args.filter.outdated || node.recommended_version.is_some());
+    let ids = BTreeSet::from_iter(nodes.iter().map(|node| node.id));
     let call = LIST_CLIENTS.call([]).query("allowOutage", args.allow_outage);
     let mut clients = context.api()?.call(call).await?.clients;
     clients.retain(|client| ids.contains(&client.node_id));
@@ -172,7 +181,7 @@ async fn watch(
 
 fn print(entries: &[Entry], context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     if entries.is_empty() {
-        context.out.hint("No nodes match");
+        context.out.hint(NONE_OUTDATED);
     }
     context.out.list(&table(entries), entries)
 }
