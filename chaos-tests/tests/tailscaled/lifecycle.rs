@@ -32,6 +32,8 @@ pub(crate) async fn expiry(context: Context) -> Result<()> {
     // After a logout and a login, client 1.102.5 keeps sending to the relay that a peer had before,
     // although its netmap has the new one. So that relay must work.
     tailnet.cluster.up(leader).await?;
+    // A check from before the start can still fail, and HAProxy then closes the new connections.
+    tailnet.balancer.wait_checked().await?;
     laptop.run("logout").await?;
     let key = tailnet.create_key("--user alice").await?;
     laptop.up(&format!("--reset --auth-key={key}")).await?;
