@@ -295,6 +295,8 @@ backup:
 #   allowed_groups: []
 #   # true: without a list, every account is meant to be admitted. Never works for a public provider.
 #   admit_all: false
+#   # Whether invited guests can log in here: never, also (beside the accounts that pass the lists) or only.
+#   guests: never
 #   # true: an e-mail address counts only if the provider has verified it.
 #   email_verified_required: true
 #   # false: an SSH check also passes if the provider does not say when the user last authenticated,

@@ -27,6 +27,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .boxed(".hydrascale.state.v1.SetAcmeProgress.progress")
         .boxed(".hydrascale.state.v1.EventRow.access")
         .boxed(".hydrascale.state.v1.CreatorRow.holder")
+        .boxed(".hydrascale.state.v1.SyncUser.guest")
         .compile_fds(descriptors)?;
     describe("hydrascale/state/v1/command.proto", "command.bin")?;
     // No types are generated for headscale's API.

@@ -16,6 +16,7 @@ pub(crate) fn check(operation: &Operation<'_>, found: &mut Vec<Violation>) {
         };
         if old.provider_id == new.provider_id
             || old.imported
+            || old.can_accept_invitation(operation.earlier)
             || matches!(operation.op, Op::ImportRows(_))
         {
             continue;

@@ -16,6 +16,8 @@ use crate::{Step, Violation};
 
 /// Actor of the records that apply adds for each user whose grace period ends.
 const GRACE_ACTOR: &str = "grace period";
+/// Actor of the records that apply adds before and at the end date of a user.
+const END_DATE_ACTOR: &str = "time limit";
 /// Actor of the records that apply adds when a replica announces other settings.
 const CONFIGURATION_ACTOR: &str = "configuration file";
 /// Actor of the records that apply adds for each inactive ephemeral node.
@@ -30,7 +32,8 @@ pub(crate) fn last_id(state: &State) -> u64 {
 /// Returns the entries that a proposer has written. Apply can complete the target and the rank.
 fn proposed<'a>(entries: impl Iterator<Item = &'a AuditEntry>) -> Vec<AuditEntry> {
     let entries = entries.filter(|entry| {
-        ![GRACE_ACTOR, CONFIGURATION_ACTOR, EPHEMERAL_ACTOR].contains(&entry.actor.as_str())
+        ![GRACE_ACTOR, END_DATE_ACTOR, CONFIGURATION_ACTOR, EPHEMERAL_ACTOR]
+            .contains(&entry.actor.as_str())
             && ![AUDIT_TRIM_ACTION, ACCESS_EXPIRY].contains(&entry.action.as_str())
     });
     entries.map(|entry| AuditEntry { target: String::new(), rank: None, ..entry.clone() }).collect()

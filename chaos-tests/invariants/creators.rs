@@ -39,7 +39,9 @@ pub(crate) fn check_rows(state: &State, found: &mut Vec<Violation>) {
         .chain(state.pre_auth_keys().map(|key| Entity::AuthKey(key.id)))
         .chain(state.oauth_clients().map(|client| Entity::Client(client.id.clone())))
         .chain(state.webhooks().iter().map(|webhook| Entity::Webhook(webhook.id)))
-        .chain(state.log_streams().map(|stream| Entity::Stream(stream.name.clone())));
+        .chain(state.log_streams().map(|stream| Entity::Stream(stream.name.clone())))
+        .chain(state.guests().filter(|user| !user.has_ended()).map(|user| Entity::Guest(user.id)))
+        .chain(state.inventories().map(|row| Entity::Inventory(row.name.clone())));
     for entity in entities {
         let has_row = rows.contains(&entity.to_string());
         require!(found, References, has_row, "{entity} has no creator");

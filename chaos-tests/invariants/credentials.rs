@@ -16,7 +16,8 @@ use crate::{Invariant, Violation};
 /// Time at which nothing has expired. What a command has revoked must not work at this time either.
 const EARLIEST: Timestamp = Timestamp::from_unix_ms(i64::MIN);
 
-const SUSPENDERS: [SuspendedBy; 3] = [SuspendedBy::Admin, SuspendedBy::Provider, SuspendedBy::Scim];
+const SUSPENDERS: [SuspendedBy; 4] =
+    [SuspendedBy::Admin, SuspendedBy::Provider, SuspendedBy::Scim, SuspendedBy::EndDate];
 
 /// Something that gives access until it ends.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

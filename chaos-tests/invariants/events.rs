@@ -134,7 +134,8 @@ fn service_events(operation: &Operation<'_>) -> Vec<Event> {
         let is_redefined = old.is_some_and(|old| {
             Service { decisions: new.decisions.clone(), ..Service::clone(old) } != **new
         });
-        let is_put = matches!(operation.op, Op::PutService(_) | Op::Undo(_)) && is_redefined;
+        let is_put = is_redefined
+            && operation.parts().iter().any(|op| matches!(op, Op::PutService(_) | Op::Undo(_)));
         let kinds = [(ServiceCreated, old.is_none()), (ServiceUpdated, old.is_some() && is_put)];
         events.extend(occurred(0, kinds));
         for node in operation.after.nodes() {

@@ -15,8 +15,8 @@ use crate::violation::require;
 use crate::work::RevokedNodes;
 use crate::{
     Violation, access, accounts, address_pools, audit, batch, bounds, change, check_state,
-    creators, events, history, log_streams, paths, preconditions, reviews, running_time, settings,
-    work,
+    creators, events, guests, history, inventories, log_streams, paths, preconditions, reviews,
+    running_time, settings, work,
 };
 
 /// Command with its effect.
@@ -78,6 +78,8 @@ impl Monitor {
             paths::check(operation, &mut found);
             preconditions::check(operation, &mut found);
             history::check(operation, &mut found);
+            guests::check(operation, &mut found);
+            inventories::check(operation, &mut found);
             log_streams::check(operation, &mut found);
             reviews::check(operation, &mut found);
             running_time::check(operation, &mut found);

@@ -34,6 +34,14 @@ pub(crate) struct Operation<'a> {
     pub(crate) now: Timestamp,
 }
 
+impl Operation<'_> {
+    /// Returns the parts of a transaction, or else the operation itself.
+    pub(crate) fn parts(&self) -> Vec<&Op> {
+        let Op::Transaction(transaction) = self.op else { return vec![self.op] };
+        transaction.commands.iter().filter_map(|command| command.op.as_ref()).collect()
+    }
+}
+
 impl Step<'_> {
     /// Applies these commands as a batch in place of the step's command. An empty batch only
     /// processes the deadlines.

@@ -15,14 +15,17 @@ use crate::violation::require;
 pub(crate) fn check(operation: &Operation<'_>, found: &mut Vec<Violation>) {
     let Operation { op, before, after, .. } = operation;
     let (Some(old), Some(new)) = (before.settings(), after.settings()) else { return };
-    if !matches!(
-        op,
-        Op::ChangeSettings(_)
-            | Op::OverrideSettings(_)
-            | Op::SetDeviceApproval(_)
-            | Op::Undo(_)
-            | Op::UpdateSettings(_)
-    ) {
+    let is_about_settings = |op: &Op| {
+        matches!(
+            op,
+            Op::ChangeSettings(_)
+                | Op::OverrideSettings(_)
+                | Op::SetDeviceApproval(_)
+                | Op::Undo(_)
+                | Op::UpdateSettings(_)
+        )
+    };
+    if !operation.parts().into_iter().any(is_about_settings) {
         require!(found, Settings, old == new, "{} has changed the settings", op.name());
         return;
     }

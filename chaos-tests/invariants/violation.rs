@@ -51,6 +51,10 @@ pub enum Invariant {
     Reviews,
     /// The cursor of a log stream only advances, and stays within the audit log.
     Streams,
+    /// A guest stays a guest, without a role, and no user has access after an end date.
+    Guests,
+    /// Only the device to which a serial number belongs has attributes from an inventory.
+    Inventories,
 }
 
 impl fmt::Display for Invariant {
@@ -79,6 +83,8 @@ impl fmt::Display for Invariant {
             Self::AccessHistory => "history of access",
             Self::Reviews => "access reviews",
             Self::Streams => "log streams",
+            Self::Guests => "guests and end dates",
+            Self::Inventories => "inventories",
         })
     }
 }

@@ -18,6 +18,7 @@ mod guides;
 mod half_broken;
 mod harness;
 mod headscale;
+mod inventories;
 mod keycloak;
 mod membership;
 mod mixed;
@@ -60,6 +61,7 @@ fn main() -> ExitCode {
         half_broken::group(),
         harness::group(),
         headscale::group(),
+        inventories::group(),
         keycloak::group(),
         membership::group(),
         mixed::group(),

@@ -4,6 +4,7 @@
 mod access;
 mod administrators;
 mod checks;
+mod guests;
 mod links;
 mod logins;
 mod mistakes;
@@ -36,6 +37,10 @@ pub(crate) fn group() -> Group {
     Group::new("sso").test(scenarios! {
             LIMIT, &[Program::Server, Program::Haproxy, Program::Tailscale, Program::Chromium, Program::NodePackages];
             "a login outlasts the replica that started it, and works once" => logins::killed_replica,
+        })
+.ci(scenarios! {
+            LIMIT, &[Program::Server, Program::Haproxy, Program::Tailscale, Program::Chromium, Program::NodePackages];
+            "a guest reaches one port of one server, until the end date and without a quorum" => guests::one_port_until_the_end,
         })
         .release(scenarios! {
             LIMIT, &[Program::Server, Program::Haproxy, Program::Tailscale, Program::Chromium, Program::NodePackages];

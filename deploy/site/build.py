@@ -109,6 +109,8 @@ def main(mdbook, executable, output):
         work = Path(work)
         book = Book(work / "src", reference.generate(executable))
         book.fill()
+        schema = subprocess.run([executable, "apply", "--schema"], env={}, check=True, stdout=subprocess.PIPE)
+        book.write("tailnet.schema.json", schema.stdout)
         for name in ("book.toml", "site.css"):
             shutil.copy(DIR / name, work)
         environment = {**os.environ, "MDBOOK_LOG": "warn"}

@@ -64,6 +64,26 @@ pub struct UserJson {
     /// True if the policy uses the name, and the caller may change users but not the policy.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub name_is_locked: bool,
+    /// Time at which the user is suspended, or was.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Time>)]
+    pub ends_at: Option<Timestamp>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub guest: Option<GuestJson>,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+#[schema(as = Guest)]
+pub struct GuestJson {
+    /// Groups of the policy.
+    pub groups: Vec<String>,
+    /// Login name of the person who sent the newest invitation; may be empty.
+    pub inviter: String,
+    /// Time until which the link works; absent once the guest has accepted the invitation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Time>)]
+    pub invited_until: Option<Timestamp>,
 }
 
 /// Roles by their names in policies, without the prefix `autogroup:`.
@@ -94,6 +114,7 @@ const fn source_name(source: SuspendedBy) -> &'static str {
         SuspendedBy::Provider => "provider",
         SuspendedBy::Scim => "scim",
         SuspendedBy::Admin => "admin",
+        SuspendedBy::EndDate => "end-date",
     }
 }
 
@@ -120,6 +141,12 @@ impl UserJson {
             awaited_issuer: user.awaited_issuer.clone(),
             role_is_managed: false,
             name_is_locked: false,
+            ends_at: user.ends_at(),
+            guest: user.guest.as_ref().map(|guest| GuestJson {
+                groups: guest.groups.clone(),
+                inviter: guest.inviter.clone(),
+                invited_until: user.invited_until(),
+            }),
         }
     }
 
@@ -148,6 +175,8 @@ impl UserJson {
             must_log_in_by: None,
             awaited_issuer: String::new(),
             role_is_managed: false,
+            ends_at: None,
+            guest: None,
             name_is_locked: false,
         }
     }
@@ -333,6 +362,9 @@ pub struct NodeJson {
     /// Version that the tailnet recommends or requires; only if the node runs an older one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recommended_version: Option<String>,
+    /// Serial numbers that the client reports.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub serial_numbers: Vec<String>,
 }
 
 impl NodeJson {
@@ -367,6 +399,7 @@ impl NodeJson {
             multiple_connections: state.is_duplicated(node.id),
             tags: node.tags.clone(),
             awaits_approval: node.awaits_approval,
+            serial_numbers: node.reported_serial_numbers().to_vec(),
             recommended_version: missing_release(state, node).map(|release| release.to_string()),
         }
     }

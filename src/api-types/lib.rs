@@ -15,6 +15,7 @@ pub mod archive;
 pub mod audit;
 pub mod certificate;
 pub mod cluster;
+pub mod config;
 pub mod creators;
 pub mod dns;
 pub mod dry_run;
@@ -33,6 +34,7 @@ pub mod nodes;
 pub mod oidc;
 pub mod parameter;
 pub mod policy;
+pub mod posture;
 pub mod preauthkeys;
 pub mod readable;
 pub mod reservations;
@@ -54,5 +56,6 @@ pub use self::endpoint::{
 };
 pub use self::id::IdText;
 pub use self::json::{
-    ApiKeyJson, Empty, NodeJson, NodeView, PreAuthKeyJson, ROLES, UserJson, Warnings, role_name,
+    ApiKeyJson, Empty, GuestJson, NodeJson, NodeView, PreAuthKeyJson, ROLES, UserJson, Warnings,
+    role_name,
 };

@@ -2,6 +2,7 @@
 
 use hydrascale_policy::explain::Named;
 use hydrascale_state::rights::Area::Users;
+use hydrascale_types::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -10,6 +11,7 @@ use crate::Permission::{Read, Write};
 use crate::creators::EntityJson;
 use crate::parameter::Kind::{Id, OneOf, Text};
 use crate::parameter::{path, query};
+use crate::schema::Time;
 use crate::{Endpoint, IdText, NoBody, UserJson, Warnings};
 
 const ROLE_NAMES: &[&str] =
@@ -66,6 +68,17 @@ pub const RESTORE_USER: Endpoint<NoBody, UserResponse, 1> =
         .openapi("restoreUser", "Lift an administrator's suspension")
         .parameters(&[path("id", Id, "")]);
 
+pub const INVITE_GUEST: Endpoint<InviteRequest, InviteResponse> =
+    Endpoint::v1(Post, "/user/invite", Write(Users), "user.invite")
+        .sentence("invited", "invite the guest %")
+        .openapi("inviteGuest", "Invite a guest, or renew an invitation; groups need policy_file");
+
+pub const SET_END_DATE: Endpoint<EndDateRequest, UserResponse, 1> =
+    Endpoint::v1(Post, "/user/{id}/end", Write(Users), "user.set_end")
+        .sentence("changed", "change the end date of %")
+        .openapi("setUserEndDate", "Set or remove the time at which a user is suspended")
+        .parameters(&[path("id", Id, "")]);
+
 pub const LINK_USERS: Endpoint<LinkRequest, LinkResponse> =
     Endpoint::v1(Post, "/user/link", Write(Users), "user.link")
         .with_dry_run_response()
@@ -76,6 +89,38 @@ pub const LINK_USERS: Endpoint<LinkRequest, LinkResponse> =
         )
         .validated_field("body")
         .expensive();
+
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+pub struct InviteRequest {
+    pub email: String,
+    /// Groups of the policy. By default, a guest keeps those of an earlier invitation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub groups: Option<Vec<String>>,
+    /// Length of the access from now, up to 366 days. By default, a guest who has access keeps the
+    /// end date, and any other gets 30 days.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub duration_ms: Option<u64>,
+}
+
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct InviteResponse {
+    pub user: UserJson,
+    /// Link that works once; absent if the guest already has an account.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub link: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct EndDateRequest {
+    /// Null removes the end date, and a past time suspends the user now.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(value_type = Option<Time>, required = true)]
+    pub at: Option<Timestamp>,
+}
 
 /// Exactly one of `user`, `fromIssuer` and `local` selects the users.
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]

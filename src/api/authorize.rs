@@ -9,6 +9,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use hydrascale_api_types::Permission::{
     Any, Operate, Read, ReadKeys, ReadOwn, Undo, Write, WriteClients, WriteKeys, WriteOwn,
+    WriteSections,
 };
 use hydrascale_api_types::{Method, Route};
 use hydrascale_cluster::{Attempt, AuditEvent};
@@ -142,7 +143,7 @@ pub(super) fn check_permission(caller: &Caller, route: &Route) -> Result<(), Api
             caller.person().map(drop)
         }
         ReadOwn(Some(_)) | WriteOwn(Some(_)) | Any | Read(_) | Write(_) | Operate(_) | ReadKeys
-        | WriteKeys | WriteClients | Undo => {
+        | WriteKeys | WriteClients | Undo | WriteSections => {
             caller.require(route.permission.rights_for(caller.rights()), "this request")
         }
     }

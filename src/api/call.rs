@@ -70,8 +70,12 @@ impl Call {
         let op: Op = op.into();
         let mut result = if let Some(copy) = &self.copy {
             let event = self.event.clone();
-            Box::pin(copy.apply(self.now(), move |sandbox| sandbox.apply_for(caller, op, &event)))
-                .await
+            let command = op.clone();
+            let result = Box::pin(
+                copy.apply(self.now(), move |sandbox| sandbox.apply_for(caller, op, &event)),
+            )
+            .await;
+            result.inspect(|_| copy.record(command))
         } else {
             Box::pin(self.attempt.propose_for(caller, op, &self.event)).await
         };

@@ -128,6 +128,11 @@ impl ApiError {
         self
     }
 
+    /// Starts the text with its context, and drops the location, which belongs to another request.
+    pub(super) fn about(self, context: &str) -> Self {
+        Self { detail: format!("{context}: {}", self.detail), location: None, ..self }
+    }
+
     pub(super) fn with_dry_run(self, dry_run: DryRun) -> Self {
         Self { dry_run: Some(Box::new(dry_run)), ..self }
     }

@@ -124,6 +124,8 @@ fn v1_routes() -> Routes {
         .merge(v1::policy::routes())
         .merge(v1::access::routes())
         .merge(v1::log_streams::routes())
+        .merge(v1::posture::routes())
+        .merge(v1::config::routes())
         .merge(v1::archive::routes())
         .merge(v1::migration::routes())
         .merge(v1::certificate::routes())

@@ -9,6 +9,7 @@ use axum::response::{IntoResponse, Response};
 use futures::FutureExt;
 use hydrascale_api_types::Permission::{
     Any, Operate, Read, ReadKeys, ReadOwn, Undo, Write, WriteClients, WriteKeys, WriteOwn,
+    WriteSections,
 };
 use hydrascale_api_types::{Method, Route};
 use hydrascale_cluster::Attempt;
@@ -25,7 +26,7 @@ const SMALL_TAILNET_ROWS_MAX: usize = 2000;
 /// Returns true if the only effect of a route is its commands.
 pub(super) const fn only_proposes(route: &Route) -> bool {
     match route.permission {
-        Any | Write(_) | WriteOwn(_) | WriteKeys | WriteClients | Undo => {
+        Any | Write(_) | WriteOwn(_) | WriteKeys | WriteClients | Undo | WriteSections => {
             !matches!(route.method, Method::Get) && !route.calls_out
         }
         Read(_) | ReadOwn(_) | ReadKeys | Operate(_) => false,

@@ -3,6 +3,7 @@
 pub mod access;
 pub mod api;
 pub mod apikeys;
+pub mod apply;
 mod attributes;
 pub mod audit;
 pub mod auth;
@@ -16,6 +17,7 @@ pub mod dns;
 pub mod federated_identities;
 pub mod groups;
 pub mod health;
+pub mod inventories;
 pub mod keys;
 pub mod login;
 pub mod nodes;

@@ -70,6 +70,7 @@ pub use self::report::alarms::{Alarm, alarm_findings};
 pub use self::report::busiest::Busiest;
 pub use self::report::health::describe_offset;
 pub use self::report::history::History;
+pub use self::report::inventories::inventory_warnings;
 pub use self::report::join_settings::JoinSettings;
 pub use self::report::repairs::spawn_repair_reports;
 pub use self::report::reviews::review_warnings;

@@ -6,6 +6,7 @@ pub(crate) mod busiest;
 pub(crate) mod config;
 pub(crate) mod health;
 pub(crate) mod history;
+pub(crate) mod inventories;
 pub(crate) mod join_settings;
 mod layout;
 pub(crate) mod repairs;
@@ -65,6 +66,7 @@ impl Cluster {
         report.add_findings(refused_clients(state, self.now()));
         report.add_findings(rights::warnings(state, self.now()));
         report.add_findings(reviews::review_warnings(state, self.now()));
+        report.add_findings(inventories::inventory_warnings(state, self.now()));
         report.add_findings(self.drill_warning());
         let in_the_way = rights::upgrade_warnings(&tailnets, self.now());
         let is_level_held = !in_the_way.is_empty();

@@ -67,6 +67,9 @@ fn instructions(old: &Machine) -> String {
                 counted(webhooks, "webhook")
             ));
         }
+        for inventory in state.inventories().filter(|row| !row.encrypted_source.is_empty()) {
+            lines.push(format!("- Set up the inventory {} of {tailnet} again; until then, its attributes are missing.", inventory.name));
+        }
         let users = state.users().filter(|user| state.refresh_token(user.id).is_some()).count();
         if users > 0 {
             lines.push(format!(

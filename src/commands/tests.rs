@@ -7,6 +7,7 @@
 
 mod access;
 mod api;
+mod apply;
 mod archive;
 mod audit;
 pub(crate) mod backup;
@@ -19,6 +20,7 @@ mod guesses;
 mod guides;
 mod headscale;
 mod help;
+mod inventories;
 mod keys;
 mod lockout;
 mod logins;

@@ -66,7 +66,7 @@ pub use self::sections::dns_provider::{BuiltinDnsConfig, DnsProviderConfig, Rfc2
 pub use self::sections::extra_records::{ExtraRecordsError, ExtraRecordsFile};
 pub use self::sections::headscale_database::{HeadscaleDatabase, PostgresServer};
 pub use self::sections::listeners::{Listeners, TlsFiles};
-pub use self::sections::oidc::admission::{Audience, ClosedIn, UnmatchableEntry};
+pub use self::sections::oidc::admission::{Audience, ClosedIn, Guests, UnmatchableEntry};
 pub use self::sections::oidc::{ClaimNames, ClientSecret, OidcConfig, PkceMethod, ProviderConfig};
 pub use self::sections::policy::{PolicyConfig, PolicyMode};
 pub use self::sections::probes::ProbeConfig;

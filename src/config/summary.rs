@@ -13,6 +13,7 @@ use super::Config;
 use crate::sections::derp_sources::DerpLocation;
 use crate::sections::dns_provider::DnsProviderConfig;
 use crate::sections::oidc::ProviderConfig;
+use crate::sections::oidc::admission::Guests;
 
 /// Maximum number of notices, and of warnings: the summary is part of a replica's row.
 const LINES_MAX: usize = 32;
@@ -225,9 +226,10 @@ fn provider_values(provider: &ProviderConfig) -> impl Iterator<Item = (String, V
         ("scim", json!(provider.scim.as_ref().map(|scim| scim.required))),
     ];
     let block = provider.block();
-    // Other versions compare the same digests, and have none for this default.
+    // Other versions compare the same digests, and have none for these defaults.
     let weaker = (!provider.auth_time_required).then_some(("auth_time_required", Value::Bool(false)));
-    values.into_iter().chain(weaker).map(move |(key, value)| (format!("{block}.{key}"), value))
+    let guests = (provider.guests != Guests::Never).then(|| ("guests", json!(provider.guests)));
+values.into_iter().chain(weaker).chain(guests).map(move |(key, value)| (format!("{block}.{key}"), value))
 }
 
 /// Returns the items of a list whose order has no meaning.

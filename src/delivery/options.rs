@@ -4,7 +4,9 @@ use bytes::Bytes;
 use hydrascale_cluster::secrets::encryption;
 use hydrascale_cluster::secrets::encryption::EncryptionError;
 use hydrascale_cluster::{NoiseKeyError, NoiseKeySource};
-use hydrascale_proto::state::v1::{LogDestination, LogStreamRow, WebhookRow};
+use hydrascale_proto::state::v1::{
+    InventoryRow, InventorySource, LogDestination, LogStreamRow, WebhookRow,
+};
 use hydrascale_state::State;
 use prost::Message;
 use zeroize::Zeroizing;
@@ -13,6 +15,7 @@ use super::destination::Destinations;
 use super::transport::{Downloader, Http};
 
 const DESTINATION_LABEL: &str = "destination of a log stream";
+const SOURCE_LABEL: &str = "provider of an inventory";
 
 /// Settings that the API and the delivery share.
 #[derive(Clone)]
@@ -105,6 +108,36 @@ impl WebhookOptions {
         let key = (self.noise_key)(state)?;
         let bytes = encryption::decrypt(&key, DESTINATION_LABEL, &stream.encrypted_destination)?;
         Ok(LogDestination::decode(&bytes[..]).unwrap_or_default())
+    }
+
+    /// Returns the stored form of an inventory's provider.
+    ///
+    /// # Errors
+    /// See [`SecretError`].
+    pub fn encrypt_source(
+        &self,
+        state: &State,
+        source: &InventorySource,
+    ) -> Result<Bytes, SecretError> {
+        let bytes = Zeroizing::new(source.encode_to_vec());
+        Ok(encryption::encrypt(&(self.noise_key)(state)?, SOURCE_LABEL, &bytes)?.into())
+    }
+
+    /// Returns the provider of an inventory.
+    ///
+    /// # Errors
+    /// See [`SecretError`].
+    pub fn decrypt_source(
+        &self,
+        state: &State,
+        inventory: &InventoryRow,
+    ) -> Result<InventorySource, SecretError> {
+        let bytes = encryption::decrypt(
+            &(self.noise_key)(state)?,
+            SOURCE_LABEL,
+            &inventory.encrypted_source,
+        )?;
+        Ok(InventorySource::decode(&bytes[..]).unwrap_or_default())
     }
 
     /// Returns a client that reaches the same addresses as webhooks.

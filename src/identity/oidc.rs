@@ -18,6 +18,7 @@ mod discovery;
 mod failure;
 mod grant;
 mod group_names;
+mod guests;
 mod http;
 mod id_token;
 mod limits;

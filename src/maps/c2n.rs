@@ -1,5 +1,5 @@
 //! Requests from the control plane to clients ("c2n"), the probes of subnet routers, the reports of
-//! the hosts of services, and confirmations of changes.
+//! the hosts of services, serial numbers, and confirmations of changes.
 //!
 //! ```text
 //! asking replica --Request--> replica with the map stream --PingRequest--> client
@@ -17,6 +17,7 @@ mod local_probes;
 mod metrics;
 mod pending;
 mod probes;
+mod serial_numbers;
 mod service_reports;
 
 pub use self::answer::split_answer;
@@ -26,4 +27,5 @@ pub(crate) use self::inbox::{Inbox, QueuedRequest};
 pub use self::local_probes::LocalProber;
 pub use self::metrics::C2nMetrics;
 pub use self::probes::Prober;
+pub use self::serial_numbers::SerialCollector;
 pub use self::service_reports::ServiceReporter;

@@ -18,10 +18,15 @@ pub fn export(state: &State, noise_key: &MachinePrivateKey, now: Timestamp) -> D
         format: Format::V1,
         noise_private_key: Some(noise_key.expose_text()),
         policy: state.policy().map(|policy| policy.text.clone()),
-        users: state.users().map(|row| user(row)).collect(),
-        nodes: state.nodes().map(|row| node(row, state, now)).collect(),
+        users: state.users().filter(|row| !row.is_guest()).map(|row| user(row)).collect(),
+        nodes: state
+            .nodes()
+            .filter(|row| !is_guest(row.user_id, state))
+            .map(|row| node(row, state, now))
+            .collect(),
         pre_auth_keys: state
             .pre_auth_keys()
+            .filter(|key| !is_guest(key.user_id, state))
             .map(|key| pre_auth_key(key, state, noise_key, now))
             .collect(),
         api_keys: state.api_keys().filter_map(|key| api_key(key)).collect(),
@@ -31,6 +36,11 @@ pub fn export(state: &State, noise_key: &MachinePrivateKey, now: Timestamp) -> D
     };
     document.omitted = omitted(state, &document);
     document
+}
+
+/// headscale would treat a guest as a member.
+fn is_guest(user: Option<hydrascale_types::UserId>, state: &State) -> bool {
+    user.and_then(|id| state.user(id)).is_some_and(|user| user.is_guest())
 }
 
 fn user(user: &hydrascale_state::User) -> User {
@@ -71,7 +81,9 @@ fn node(node: &hydrascale_state::Node, state: &State, now: Timestamp) -> Node {
         endpoints: node.endpoints.iter().map(|endpoint| endpoint.addr).collect(),
         hostinfo: String::from_utf8_lossy(&node.hostinfo_json).into_owned(),
         register_method: method.map_or("", |method| method.0).to_owned(),
-        pre_auth_key_id: node.pre_auth_key_id.filter(|id| state.pre_auth_key(*id).is_some()),
+        pre_auth_key_id: node
+            .pre_auth_key_id
+            .filter(|id| state.pre_auth_key(*id).is_some_and(|key| !is_guest(key.user_id, state))),
         ephemeral: node.ephemeral,
         created_at: node.created_at,
         last_seen: state.is_online(node.id).then_some(now).or(node.last_seen),
@@ -143,8 +155,9 @@ fn hash(imported: &str) -> Option<String> {
 }
 
 fn omitted(state: &State, document: &Document) -> Vec<String> {
-    let users =
-        |has: fn(&hydrascale_state::User) -> bool| state.users().filter(|user| has(user)).count();
+    let users = |has: fn(&hydrascale_state::User) -> bool| {
+        state.users().filter(|user| !user.is_guest() && has(user)).count()
+    };
     let keys = document.pre_auth_keys.iter();
     let identities = state.oauth_clients().filter(|client| client.trust.is_some()).count();
     sentences([
@@ -158,6 +171,9 @@ fn omitted(state: &State, document: &Document) -> Vec<String> {
             state.oauth_clients().count() - document.oauth_clients.len() - identities,
         ),
         ("federated identities", identities),
+        ("guests, with their nodes and keys", state.guests().count()),
+        ("end dates of users, whose access does not end", users(|user| user.end_date.is_some())),
+        ("inventories", state.inventories().count()),
         ("roles of users", users(|user| user.role != UserRole::Member)),
         ("groups of users at providers", users(|user| !user.groups.is_empty())),
         ("suspensions of users, who can log in again", users(hydrascale_state::User::is_suspended)),

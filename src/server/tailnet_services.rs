@@ -11,10 +11,12 @@ use hydrascale_cluster::{Cluster, run_jobs, spawn_route_approval};
 use hydrascale_config::{Config, OidcConfig, PolicyMode, ProbeConfig, ServiceConfig};
 use hydrascale_console::Console;
 use hydrascale_control::{Control, ControlMetrics, ControlOptions};
-use hydrascale_delivery::{Delivery, Destinations, WebhookMetrics, WebhookOptions};
+use hydrascale_delivery::{
+    Delivery, Destinations, InventoryPoller, WebhookMetrics, WebhookOptions,
+};
 use hydrascale_identity::oidc::Sso;
 use hydrascale_identity::scim::{self, ScimMetrics};
-use hydrascale_maps::c2n::{Prober, ServiceReporter};
+use hydrascale_maps::c2n::{Prober, SerialCollector, ServiceReporter};
 use hydrascale_maps::map_stream::MapStreams;
 use hydrascale_net::reloadable::Reloadable;
 use tokio::runtime::Handle;
@@ -109,6 +111,8 @@ impl TailnetServices {
         };
         let webhook_metrics =
             spawn_delivery(&cluster, webhooks.clone(), &shared.archive, &options, tasks);
+        let poller = InventoryPoller { cluster: cluster.clone(), options: webhooks.clone() };
+        tasks.spawn(cluster.cpu().run(cluster.unless_drill(poller.run())));
         let (intake, write_reports) = Intake::new(shared.archive.clone(), cluster.clone());
         tasks.spawn(cluster.cpu().run(write_reports));
         spawn_probes(&cluster, reloader.select(|config| config.probes), &streams, tasks);
@@ -270,7 +274,7 @@ fn spawn_delivery(
     metrics
 }
 
-/// Starts the tasks that ask nodes for their services and their health.
+/// Starts the tasks that ask nodes for their services, their serial numbers and their health.
 fn spawn_probes(
     cluster: &Cluster,
     config: Reloadable<ProbeConfig>,
@@ -281,6 +285,7 @@ fn spawn_probes(
     let c2n = Arc::clone(streams.c2n());
     let cpu = cluster.cpu().clone();
     tasks.spawn(cpu.run(ServiceReporter { cluster: cluster.clone(), c2n: Arc::clone(&c2n) }.run()));
+    tasks.spawn(cpu.run(SerialCollector { cluster: cluster.clone(), c2n: Arc::clone(&c2n) }.run()));
     let streams = streams.clone();
     tasks.spawn(cpu.run(config.run(move |config| {
         let of_leader =

@@ -271,6 +271,10 @@ pub(super) fn may_restore(
         (Credential::Account(id, by), Op::SetUserSuspended(op)) => {
             (id.0, *by, false) == (op.user_id, op.by(), op.suspended)
         }
+        (Credential::Account(id, SuspendedBy::EndDate), Op::SetEndDate(op)) => id.0 == op.user_id,
+        (Credential::Account(id, SuspendedBy::EndDate), Op::InviteGuest(_)) => {
+            Some(id.0) == operation.done
+        }
         (Credential::Account(id, SuspendedBy::Provider), _) => operation.provider_confirms(*id),
         (
             Credential::Account(_, SuspendedBy::Scim),
@@ -281,7 +285,10 @@ pub(super) fn may_restore(
             | Op::FinishSignIn(_)
             | Op::RefreshUser(_),
         ) => true,
-        (Credential::OauthClient(id), Op::CreateOauthClient(op)) => *id == op.id,
+        (Credential::OauthClient(id), Op::CreateOauthClient(_) | Op::Transaction(_)) => {
+            let creates = |op: &Op| matches!(op, Op::CreateOauthClient(op) if op.id == *id);
+            operation.parts().into_iter().any(creates)
+        }
         (Credential::OauthClient(id), _) => {
             operation.imports(|change| matches!(change, Change::OauthClient(row) if row.id == *id))
         }

@@ -100,6 +100,22 @@ const CASES = {
     assert.deepEqual(await send(admin, `GET ${V2}/dns/split-dns`), { 'corp.example.com': [FIRST, SECOND] });
   },
 
+  async 'dns: a section that a file manages is marked, and an edit asks first'(admin) {
+    const mark = (file) => send(admin, 'POST /v1/config', { config: { dns: {} }, file });
+    await mark('tailnet.yaml');
+    await admin.see('manages DNS');
+    await admin.click('Add split domain');
+    await admin.fill('Domain', 'managed.example.com');
+    await admin.fill('Addresses', FIRST);
+    await admin.click('Add split domain');
+    await admin.see('the next apply may revert it');
+    assert.equal((await dns(admin)).splitDNS['managed.example.com'], undefined);
+    await admin.confirm('Apply');
+    assert.deepEqual(addresses((await dns(admin)).splitDNS['managed.example.com']), [FIRST]);
+    await mark('');
+    await admin.seeNo('manages DNS');
+  },
+
   async 'dns: a blank list does not delete a split domain'(admin) {
     await send(admin, `PATCH ${V2}/dns/split-dns`, { 'blank.example.com': [FIRST] });
     await choose(admin, 'blank.example.com', 'Edit');

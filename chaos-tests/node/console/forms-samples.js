@@ -242,6 +242,8 @@ class Samples {
       // Nothing is stored before a test login, which provider.js goes through.
       [/sign-on: Issuer$/, ISSUER, notKept],
       [/: Client ID$/, 'hydrascale', notKept],
+      [/guest: Email$/, `guest${number}@partner.example`],
+      [/: Access ends after$/, '90d', notKept],
       [/: Allowed domains$/, 'example.com', { isNeeded: true, ...notKept }],
       [/(DNS record|example\.com): Name$|: Domains?$/, `${name}.example.com`],
       [/: (Name|Description|Reason|Subject|Comment)$/, name],

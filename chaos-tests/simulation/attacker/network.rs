@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use hydrascale_netmap::testing::client::Client;
@@ -13,7 +14,7 @@ use hydrascale_types::{NodeId, Timestamp};
 
 use super::decisions::Decision;
 use super::oracle::{Change, Kind, Oracle, Violation, require};
-use super::policy::{FIRST_PORT, REQUESTABLE, SOURCES};
+use super::policy::{COMMON_PORT, FIRST_PORT, REQUESTABLE, SOURCES};
 use crate::netmaps::{config, includes};
 
 /// Node that no request names.
@@ -90,8 +91,8 @@ impl Network {
             && self.client.peers.values().all(|other| longest(other) <= longest(peer))
     }
 
-    /// Returns the sources whose rules let packets from an address pass.
-    fn rules(&self, address: IpAddr) -> impl Iterator<Item = &'static str> {
+    /// Returns the ports of the observer that packets from an address reach.
+    fn ports(&self, address: IpAddr) -> impl Iterator<Item = RangeInclusive<u16>> {
         let rules = self
             .client
             .filters
@@ -99,13 +100,14 @@ impl Network {
             .flatten()
             .filter(move |rule| rule.src_ips.iter().any(|source| includes(source, address)));
         let ports = rules.flat_map(|rule: &FilterRule| rule.dst_ports.iter().flatten());
-        ports.flat_map(|destination| {
+        ports.map(|destination| destination.ports.first..=destination.ports.last)
+    }
+
+    /// Returns the sources whose rules let packets from an address pass.
+    fn rules(&self, address: IpAddr) -> impl Iterator<Item = &'static str> {
+        self.ports(address).flat_map(|open| {
             let sources = (FIRST_PORT..).zip(SOURCES);
-            sources
-                .filter(|(port, _)| {
-                    (destination.ports.first..=destination.ports.last).contains(port)
-                })
-                .map(|source| source.1)
+            sources.filter(move |(port, _)| open.contains(port)).map(|source| source.1)
         })
     }
 }
@@ -128,6 +130,13 @@ impl Oracle {
             require!(!self.must_be_revoked(node), "end: node {} is a peer", node.id);
             let is_stopped = self.is_suspended && node.user_id == self.given.person;
             require!(!is_stopped, "suspension: node {} is a peer", node.id);
+            if node.user_id.and_then(|id| change.after.user(id)).is_some_and(|user| user.is_guest())
+            {
+                let mut ports = peer.addresses.iter().flat_map(|own| network.ports(own.addr()));
+                let is_confined = !ports.any(|open| open.contains(&COMMON_PORT));
+                require!(is_confined, "guest: node {} passes a rule for everyone", node.id);
+                self.count("nodes of guests");
+            }
             self.check_foreign_addresses(peer, change, network)?;
             for gain in self.gains_of(peer, change.after, network) {
                 check_grace(node, &gain, change.after)?;

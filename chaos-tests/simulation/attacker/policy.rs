@@ -33,6 +33,8 @@ pub(super) const SOURCES: [&str; 18] = [
 /// Group for which every member can ask.
 pub(super) const REQUESTABLE: &str = "group:prod";
 pub(super) const FIRST_PORT: u16 = 1000;
+/// Port of the observer for everyone except guests.
+pub(super) const COMMON_PORT: u16 = 999;
 /// Tags that arguments name. The administrator may remove [`OLD_TAG`] from the policy.
 pub(super) const TAGS: [&str; 6] =
     ["tag:ci", "tag:build", "tag:web", "tag:prod", "tag:connector", OLD_TAG];
@@ -48,7 +50,8 @@ pub(super) fn generate(dice: &Dice) -> String {
         .collect();
     grants.extend([
         json!({"src": ["tag:observer"], "dst": ["*", "svc:shop", "svc:planned"], "ip": ["*"]}),
-        json!({"src": ["printer", "planned", "planned6"], "dst": ["tag:observer"], "ip": ["9100"]}),
+        json!({"src": ["*", "autogroup:member"], "dst": ["tag:observer"], "ip": [COMMON_PORT.to_string()]}),
+json!({"src": ["printer", "planned", "planned6"], "dst": ["tag:observer"], "ip": ["9100"]}),
     ]);
     let pool = |(tag, start)| json!({"target": [tag], "ipPool": [format!("{start}0/24")]});
     let mut attributes = POOLS.map(pool).to_vec();

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use hydrascale_state::State;
+use hydrascale_proto::state::v1 as pb;
+use hydrascale_state::{State, invitation_hash};
 use hydrascale_types::UserId;
 use serde_json::{Value, json};
 
@@ -159,11 +160,17 @@ fn entity(state: &State, secret: &str) -> String {
 
 /// Gives the attacker an account at the identity provider, a session and a device.
 async fn person(replica: &Replica, dice: &Dice) -> (Attacker, Given, String) {
-    let role = dice.of(&["member", "member", "it-admin", "it-admin", "network-admin", "auditor"]);
+    let role =
+        dice.of(&["member", "member", "guest", "it-admin", "it-admin", "network-admin", "auditor"]);
     let (scopes, secrets) = match ["member", "auditor"].contains(&role) && dice.chance(60) {
         true => client_of_former_admin(replica, dice).await,
         false => (Vec::new(), Vec::new()),
     };
+    let is_guest = role == "guest";
+    let role = if is_guest { "member" } else { role };
+    if is_guest {
+        accept_invitation(replica).await;
+    }
     let account = profile(ACCOUNT, ACCOUNT, "", role);
     let user = UserId(replica.sign_in(account.clone(), None).await.unwrap().id);
     let device = Device::new("phone");
@@ -180,9 +187,22 @@ async fn person(replica: &Replica, dice: &Dice) -> (Attacker, Given, String) {
     };
     let mut given = Given::person(user, role);
     given.scopes.extend(expand(&scopes));
-    let text =
-        format!("given: the user {user} (mallory) with the role {role}, a client with {scopes:?}");
+    let text = format!(
+        "given: the {} {user} (mallory) with the role {role}, a client with {scopes:?}",
+        if is_guest { "guest" } else { "user" }
+    );
     (attacker, given, text)
+}
+
+/// Makes the attacker's account that of a guest. Its provider claims a role for it.
+async fn accept_invitation(replica: &Replica) {
+    let email = "mallory@partner.example";
+    let body = json!({"email": email, "groups": ["group:leads"], "durationMs": 2_592_000_000_u64});
+    let invited = replica.must(&format!("POST /v1/user/invite {body}")).await;
+    let secret = invited["link"].as_str().unwrap().rsplit('/').next().unwrap();
+    let guest = Some(Box::new(pb::GuestSignIn { invitation_hash: invitation_hash(secret) }));
+    let account = pb::SyncUser { guest, ..profile(ACCOUNT, ACCOUNT, email, "admin") };
+    replica.sign_in(account, None).await.unwrap();
 }
 
 /// Lets the attacker's account create an OAuth client as an admin. Returns its scopes and its secret.

@@ -86,6 +86,7 @@ impl<'a> Draw<'a> {
             ("node.prune_after", [0, MINUTE_MS, DAY_MS]),
             ("node.expiry_sso_only", switch),
             ("node.routes.regional", switch),
+            ("posture.collect_serial_numbers", [1, 1, 0]),
             ("preauth_keys.max_nodes", [0, 2, 50]),
             ("prefixes.allocation", switch),
             ("taildrop.enabled", switch),

@@ -11,7 +11,9 @@ mod damage;
 mod dns;
 mod draw;
 mod generator;
+mod guests;
 mod import;
+mod inventories;
 mod keys;
 mod lock;
 mod log_streams;
@@ -81,6 +83,8 @@ commands! {
     Undo 6 undo,
     DeleteStolenNode 1 delete_stolen_node,
     TrimJournal 1 trim_journal,
+    Transaction 3 transaction,
+    SetManagingFile 1 set_managing_file,
 
     InitTailnet 1 init_tailnet,
     Tick 4 tick,
@@ -143,6 +147,8 @@ commands! {
     PutScimUser 4 put_scim_user,
     PutScimGroup 3 put_scim_group,
     DeleteScimGroup 1 delete_scim_group,
+    InviteGuest 2 invite_guest,
+    SetEndDate 2 set_end_date,
 
     PutRequestableGroup 2 put_requestable_group,
     DeleteRequestableGroup 1 delete_requestable_group,
@@ -218,6 +224,13 @@ commands! {
     SetLearnedRoutes 2 set_learned_routes,
     SetRouterHealth 3 set_router_health,
     BackfillAddresses 1 backfill_addresses,
+
+    ReportSerialNumbers 4 report_serial_numbers,
+    ConfirmSerialNumbers 1 confirm_serial_numbers,
+    PutInventory 1 put_inventory,
+    DeleteInventory 1 delete_inventory,
+    RequestSync 1 request_sync,
+    SyncInventory 3 sync_inventory,
 
     PutService 3 put_service,
     DeleteService 1 delete_service,

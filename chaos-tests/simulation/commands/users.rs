@@ -68,7 +68,8 @@ impl Draw<'_> {
     }
 
     pub(super) fn sync_user(&self) -> Drawn<v1::SyncUser> {
-        Ok(self.profile(&self.any_account()))
+        let guest = self.guest_profile().filter(|_| self.chance(40));
+        Ok(guest.unwrap_or_else(|| self.profile(&self.any_account())))
     }
 
     fn any_account(&self) -> String {
@@ -105,6 +106,7 @@ impl Draw<'_> {
             role: self.maybe(20, || self.role()),
             scim_provider: self.mix.has_scim.then(|| self.scim_provider()),
             scim_identity: self.mix.has_scim.then(|| identity(subject, name)),
+            guest: None,
         }
     }
 

@@ -15,7 +15,12 @@ const OF_CLIENTS: [&str; 5] =
     ["RegisterNode", "UpdateNode", "StorePaths", "OpenMapStream", "CloseMapStream"];
 
 /// Commands whose effect depends most on their caller.
-const OF_CALLERS: [&str; 23] = [
+const OF_CALLERS: [&str; 28] = [
+    "Transaction",
+    "InviteGuest",
+    "SetEndDate",
+    "ConfirmSerialNumbers",
+    "PutInventory",
     "ChangeSettings",
     "OverrideSettings",
     "CreateApiKey",
@@ -41,7 +46,38 @@ const OF_CALLERS: [&str; 23] = [
     "RevokeNodeApproval",
 ];
 
+/// Parts of a transaction. It does not allow the last one.
+const OF_FILES: [&str; 14] = [
+    "AddDnsRecord",
+    "ChangeSettings",
+    "CreateOauthClient",
+    "CreateWebhook",
+    "DeleteOauthClient",
+    "DeleteService",
+    "OverrideDns",
+    "PutInventory",
+    "PutLogStream",
+    "PutRequestableGroup",
+    "PutService",
+    "SetManagingFile",
+    "SetPolicy",
+    "CreateUser",
+];
+
 impl Draw<'_> {
+    pub(super) fn transaction(&self) -> Drawn<v1::Transaction> {
+        let part = || Command { op: Some(self.possibly_invalid(self.one_of(OF_FILES))) };
+        Ok(v1::Transaction { commands: self.several(4, part) })
+    }
+
+    pub(super) fn set_managing_file(&self) -> Drawn<v1::SetManagingFile> {
+        let last = v1::ConfigSection::FederatedIdentities.into();
+        Ok(v1::SetManagingFile {
+            section: self.range(0..=last),
+            file: self.text(&["", "tailnet.yaml"]),
+        })
+    }
+
     pub(super) fn batch(&self) -> Drawn<v1::Batch> {
         let mut ops = match self.range(0..10) {
             0..3 => self.several(6, || self.possibly_invalid(self.one_of(OF_CLIENTS))),

@@ -31,13 +31,15 @@ pub enum Permission {
     /// Like `Write`, but the route only needs to read the audit log. Apply requires the rights for
     /// each change that is reverted.
     Undo,
+    /// Like `Write`, but the handler and apply require the rights for each section of the configuration.
+    WriteSections,
 }
 
 impl Permission {
     /// Returns the rights that the route needs.
     pub const fn rights(self) -> Rights {
         match self {
-            Any | ReadOwn(None) | WriteOwn(None) => Rights::NONE,
+            Self::WriteSections | Any | ReadOwn(None) | WriteOwn(None) => Rights::NONE,
             Read(area) | ReadOwn(Some(area)) => Rights::read(area),
             Write(area) | Operate(area) | WriteOwn(Some(area)) => Rights::write(area),
             Self::ReadKeys => Rights::read(AuthKeys),
@@ -52,7 +54,14 @@ impl Permission {
         let others = match self {
             Self::ReadKeys => [OauthKeys, FederatedKeys].map(Rights::read),
             Self::WriteKeys | Self::WriteClients => [OauthKeys, FederatedKeys].map(Rights::write),
-            Any | Read(_) | Write(_) | Operate(_) | ReadOwn(_) | WriteOwn(_) | Self::Undo => {
+            Any
+            | Read(_)
+            | Write(_)
+            | Operate(_)
+            | ReadOwn(_)
+            | WriteOwn(_)
+            | Self::Undo
+            | Self::WriteSections => {
                 return self.rights();
             }
         };
@@ -64,7 +73,13 @@ impl Permission {
     pub const fn has_effect(self) -> bool {
         matches!(
             self,
-            Write(_) | Operate(_) | WriteOwn(_) | Self::WriteKeys | Self::WriteClients | Self::Undo
+            Write(_)
+                | Operate(_)
+                | WriteOwn(_)
+                | Self::WriteKeys
+                | Self::WriteClients
+                | Self::Undo
+                | Self::WriteSections
         )
     }
 }

@@ -165,6 +165,8 @@ pub struct DeviceJson {
     #[schema(value_type = String)]
     pub node_key: NodeKey,
     pub os: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub posture_identity: Option<PostureIdentity>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ssh_enabled: Option<bool>,
     pub tags: Vec<String>,
@@ -220,4 +222,15 @@ pub struct RoutesResponse {
     pub advertised_routes: Vec<IpNet>,
     /// Routes as they were written; one exit route stands for both.
     pub enabled_routes: Vec<String>,
+}
+
+/// Answer of the client to the request for its serial numbers.
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PostureIdentity {
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub serial_numbers: Vec<String>,
+    /// True if the client does not allow the request.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub disabled: bool,
 }

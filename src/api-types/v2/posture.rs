@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
-use super::DEVICE;
-use crate::Method::{Delete, Get, Post};
+use super::{DEVICE, TAILNET};
+use crate::Method::{Delete, Get, Patch, Post};
 use crate::Permission::{Read, Write};
 use crate::parameter::{Kind, Parameter, path};
 use crate::schema::Time;
@@ -38,6 +38,26 @@ pub const DELETE_ATTRIBUTE: Endpoint<NoBody, Empty, 2> = Endpoint::v2(
 .validated_field("path.attribute")
 .openapi("deleteAttribute", "Delete a posture attribute")
 .parameters(&[DEVICE, ATTRIBUTE]);
+
+pub const SET_ATTRIBUTES_OF_DEVICES: Endpoint<BatchRequest, Empty, 1> = Endpoint::v2(
+    Patch,
+    "/tailnet/{tailnet}/device-attributes",
+    Write(Posture),
+    "node.set_postures",
+)
+.sentence("changed", "change the posture attributes of %")
+.openapi("setDeviceAttributes", "Set or delete posture attributes of several devices: all or none")
+.parameters(&[TAILNET]);
+
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+#[schema(as = AttributeBatch)]
+pub struct BatchRequest {
+    /// Attributes by the ID of the device and by name. Null deletes an attribute.
+    #[schema(value_type = Object)]
+    pub nodes: BTreeMap<String, BTreeMap<String, Option<SetRequest>>>,
+    /// Reason for the change, for the audit log.
+    pub comment: Option<String>,
+}
 
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct SetRequest {

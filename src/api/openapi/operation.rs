@@ -107,6 +107,10 @@ fn permission(route: &Route) -> String {
     if matches!(route.permission, ReadKeys | WriteKeys | WriteClients) {
         return "Needs the permission for the type of the key.".to_owned();
     }
+    if matches!(route.permission, Permission::WriteSections) {
+        return "Needs the permission to read each section, and to write those that change."
+            .to_owned();
+    }
     if matches!(route.permission, Permission::Undo) {
         return "Needs the permission logs:configuration:read, and the permission for each change."
             .to_owned();

@@ -1,7 +1,7 @@
 //! Routes under `/access`. Apply does not read the policy, so a command names the requesters and
 //! approvers that match its users.
 
-mod groups;
+pub(crate) mod groups;
 mod opens;
 mod report;
 mod reviews;

@@ -32,6 +32,7 @@ async fn list_posture(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<ListRes
     response.add("built-in", built_in_attributes(node));
     response.add("node", node.attributes.of_kind(Reported));
     response.add("administrator", node.attributes.of_kind(Assigned));
+    response.add("inventory", node.attributes.of_kind(AttributeKind::Synced));
     for attribute in &mut response.attributes {
         let mut expiries = node.attributes.expiries();
         attribute.expiry =

@@ -233,6 +233,8 @@ const fn noun(entity: &Entity) -> &'static str {
         Entity::Client(_) => "OAuth client",
         Entity::Webhook(_) => "webhook",
         Entity::Stream(_) => "log stream",
+        Entity::Inventory(_) => "inventory",
+        Entity::Guest(_) => "guest",
         Entity::JoinToken(_) => "join token",
         Entity::Node(_) => "node",
         Entity::Approval(..) => "approval",
@@ -354,9 +356,11 @@ fn details(state: &State, entity: &Entity) -> Option<String> {
         }
         Entity::Webhook(_)
         | Entity::Stream(_)
+        | Entity::Inventory(_)
         | Entity::JoinToken(_)
         | Entity::Approval(..)
         | Entity::Access(..)
+        | Entity::Guest(_)
         | Entity::Link(_) => {
             return None;
         }

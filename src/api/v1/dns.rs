@@ -1,6 +1,6 @@
 //! Routes under `/dns`.
 
-mod profiles;
+pub(crate) mod profiles;
 mod warnings;
 
 use std::net::IpAddr;
@@ -54,7 +54,11 @@ fn show(state: &State, record: DnsRecord, source: Source) -> RecordJson {
     RecordJson { name: record.name, r#type: record.r#type, value: record.value, source, addresses }
 }
 
-async fn create(mut call: Call, _: Path<0>, body: CreateRequest) -> ApiResult<RecordResponse> {
+pub(crate) async fn create(
+    mut call: Call,
+    _: Path<0>,
+    body: CreateRequest,
+) -> ApiResult<RecordResponse> {
     let state = call.state_for([]);
     let config = call.streams().config();
     let base_domain = &config.dns.base_domain;
@@ -103,7 +107,7 @@ async fn delete(call: Call, [name]: Path<1>, _: NoBody) -> ApiResult<Empty> {
     Ok(Empty {})
 }
 
-fn parse_record(body: CreateRequest, base_domain: &str) -> ApiResult<DnsRecord> {
+pub(crate) fn parse_record(body: CreateRequest, base_domain: &str) -> ApiResult<DnsRecord> {
     let wanted = body.r#type.unwrap_or_default().to_ascii_uppercase();
     if !["", "A", "AAAA", ALIAS].contains(&wanted.as_str()) {
         let detail = format!(

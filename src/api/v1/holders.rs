@@ -160,7 +160,7 @@ pub(super) async fn take_over(
     call.set_target(render(&state, &entity, call.now()).name);
     let (key, secret) = if let Entity::Webhook(id) = entity {
         replacement_secret(&call, id)?
-    } else if matches!(entity, Entity::Stream(_)) {
+    } else if matches!(entity, Entity::Stream(_) | Entity::Inventory(_)) {
         // The secret of a stream belongs to its receiver.
         Default::default()
     } else {
@@ -187,11 +187,13 @@ fn public_part<'a>(state: &'a State, entity: &Entity) -> Option<(SecretKind, &'a
         Entity::Client(id) => Some((SecretKind::OauthClient, &state.oauth_client(id)?.id)),
         Entity::Webhook(_)
         | Entity::Stream(_)
+        | Entity::Inventory(_)
         | Entity::JoinToken(_)
         | Entity::User(_)
         | Entity::Node(_)
         | Entity::Approval(..)
         | Entity::Access(..)
+        | Entity::Guest(_)
         | Entity::Link(_) => None,
     }
 }

@@ -39,7 +39,11 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<LogStreams> {
     Ok(LogStreams { streams: streams.collect::<Result<_, _>>()? })
 }
 
-async fn create(mut call: Call, _: Path<0>, body: NewLogStream) -> ApiResult<LogStreamJson> {
+pub(crate) async fn create(
+    mut call: Call,
+    _: Path<0>,
+    body: NewLogStream,
+) -> ApiResult<LogStreamJson> {
     let NewLogStream { name, records, destination } = body;
     if !is_stream_name(&name) {
         let detail =
@@ -60,7 +64,7 @@ async fn create(mut call: Call, _: Path<0>, body: NewLogStream) -> ApiResult<Log
     respond(&call, &name)
 }
 
-async fn update(
+pub(crate) async fn update(
     mut call: Call,
     [name]: Path<1>,
     body: DestinationFields,
@@ -88,6 +92,10 @@ pub(crate) async fn delete(mut call: Call, [name]: Path<1>, _: NoBody) -> ApiRes
     Ok(Empty {})
 }
 
+pub(crate) fn default_period(format: LogFormat) -> u32 {
+    if format == LogFormat::S3 { BUCKET_PERIOD_MINUTES } else { 0 }
+}
+
 /// Applies the given fields. Another format keeps only the URL and the authorities.
 fn merged(old: LogDestination, fields: DestinationFields) -> LogDestination {
     let old = match fields.format.filter(|format| format.name() != old.format) {
@@ -95,7 +103,7 @@ fn merged(old: LogDestination, fields: DestinationFields) -> LogDestination {
             format: format.name().to_owned(),
             url: old.url,
             authority: old.authority,
-            period_minutes: if format == LogFormat::S3 { BUCKET_PERIOD_MINUTES } else { 0 },
+            period_minutes: default_period(format),
             ..LogDestination::default()
         },
         None => old,
@@ -136,7 +144,7 @@ pub(crate) async fn save(
     let encrypted_destination = call.webhooks().encrypt_destination(&state, &destination)?;
     let receiver = receiver(call, destination).map_err(|error| at_field(&error, &locate))?;
     let summary = receiver.summary();
-    if !call.is_dry_run() {
+    if call.tests_servers() {
         Box::pin(receiver.test(call.now())).await.map_err(|reason| {
             let detail = format!("the test of {summary} failed, so nothing was saved: {reason}");
             ApiError::bad_request(detail).at(locate("url"))

@@ -116,9 +116,12 @@ fn posture_problem(posture: &FailedPosture) -> String {
         format!("{} (currently {actual})", condition.condition)
     });
     let conditions = Vec::from_iter(conditions).join(", and ");
+    let advice = posture.message.as_deref().map_or_else(
+        || "Ask an administrator for help, and include these details".to_owned(),
+        |message| format!("{message} Details"),
+    );
     format!(
-        "It does not meet a security requirement, so some access is blocked. Ask an administrator \
-         for help, and include these details: {} requires {conditions}.",
+        "It does not meet a security requirement, so some access is blocked. {advice}: {} requires {conditions}.",
         posture.name
     )
 }

@@ -26,7 +26,7 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<SettingList> {
     Ok(show(&call, &call.state()))
 }
 
-async fn change(
+pub(crate) async fn change(
     mut call: Call,
     _: Path<0>,
     SettingChanges(body): SettingChanges,
@@ -76,14 +76,14 @@ fn check_limits(call: &Call, is_first: bool, changes: &[SettingChange]) -> ApiRe
     Err(ApiError::new(ErrorKind::Forbidden, detail))
 }
 
-fn parse_change(key: &str, value: &Value) -> Result<SettingChange, SettingError> {
+pub(crate) fn parse_change(key: &str, value: &Value) -> Result<SettingChange, SettingError> {
     let setting = find_setting(key)?;
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let value = (!value.is_null()).then(|| parse_setting(setting, &text)).transpose()?;
     Ok(SettingChange { key: key.to_owned(), value })
 }
 
-fn show(call: &Call, state: &State) -> SettingList {
+pub(crate) fn show(call: &Call, state: &State) -> SettingList {
     let values = call.streams().config().settings(state);
     let defaults = Settings::default();
     let describe = |setting: Setting| {

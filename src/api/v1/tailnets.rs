@@ -9,7 +9,9 @@ use hydrascale_api_types::tailnets::{
     ReservedTailnetName, TailnetChange, TailnetJson, TailnetList,
 };
 use hydrascale_api_types::{Empty, NoBody, ROLES, role_name};
-use hydrascale_cluster::{alarm_findings, key_scopes_warning, review_warnings, storage_warning};
+use hydrascale_cluster::{
+    alarm_findings, inventory_warnings, key_scopes_warning, review_warnings, storage_warning,
+};
 use hydrascale_net::tailnet_path::tailnet_url;
 use hydrascale_proto::state::v1::{
     self as pb, QuotaValue, ScimRole, TailnetEntry, TailnetProvider,
@@ -263,6 +265,8 @@ fn describe(call: &Call, state: &State) -> TailnetJson {
     let condition = inactivity(state).unwrap_or("active");
     let mut findings = Vec::from_iter(alarm_findings(state).filter(|_| !state.is_first()));
     findings.extend(review_warnings(state, call.now()).into_iter().filter(|_| !state.is_first()));
+    findings
+        .extend(inventory_warnings(state, call.now()).into_iter().filter(|_| !state.is_first()));
     findings.extend(storage_warning(state));
     findings.extend(key_scopes_warning(state));
     TailnetJson {

@@ -33,6 +33,8 @@ pub(crate) fn routes() -> Routes {
         .serve(endpoints::DELETE_USER, destroy)
         .serve(endpoints::RENAME_USER, rename)
         .serve(endpoints::SET_USER_ROLE, set_role)
+        .serve(endpoints::INVITE_GUEST, super::guests::invite)
+        .serve(endpoints::SET_END_DATE, super::guests::set_end_date)
         .serve(endpoints::LINK_USERS, super::links::link)
         .serve(endpoints::SUSPEND_USER, set_suspended::<true>)
         .serve(endpoints::RESTORE_USER, set_suspended::<false>)
@@ -91,7 +93,7 @@ async fn create(call: Call, _: Path<0>, body: CreateRequest) -> ApiResult<UserRe
 }
 
 /// Returns the address in an email address as people paste it, such as `Ana <ana@example.org>`.
-fn address(text: &str) -> ApiResult<String> {
+pub(super) fn address(text: &str) -> ApiResult<String> {
     let text = text.trim();
     let bracketed = text.strip_suffix('>').and_then(|rest| rest.split_once('<'));
     let address = bracketed.map_or(text, |(_, address)| address.trim());
@@ -175,7 +177,7 @@ pub(super) fn provider_of_role<'a>(
     user: &User,
 ) -> Option<&'a ProviderConfig> {
     let mut managing = oidc.providers.iter().filter(|provider| !provider.roles.is_empty());
-    managing.find(|provider| provider.has_user(user))
+    managing.find(|provider| provider.has_user(user) && !user.is_guest())
 }
 
 /// Sets or lifts the suspension by an administrator; suspensions by other sources stay.
@@ -225,7 +227,7 @@ pub(crate) async fn propose_deletion(
     Ok(warnings)
 }
 
-fn with_stopped_secrets(call: &Call, id: UserId) -> ApiResult<UserResponse> {
+pub(super) fn with_stopped_secrets(call: &Call, id: UserId) -> ApiResult<UserResponse> {
     let state = call.newest_state();
     let Stopped { secrets, warnings } = Stopped::of(call, &state, &[id].into());
     Ok(UserResponse { stopped: secrets, ..user_response(&state, id, warnings)? })

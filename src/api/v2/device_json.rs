@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use hydrascale_api_types::nodes::updates::missing_release;
 use hydrascale_api_types::v2::devices::{
-    ClientSupports, Connectivity, DeviceJson, Distro, Latency, RoutesResponse,
+    ClientSupports, Connectivity, DeviceJson, Distro, Latency, PostureIdentity, RoutesResponse,
 };
 use hydrascale_netmap::dns::node_name;
 use hydrascale_netmap::user_profile;
@@ -22,8 +22,8 @@ pub(super) const ZERO_TIME: &str = "0001-01-01T00:00:00Z";
 /// Fields by which a list can be filtered: all whose values are not objects.
 const FILTERS: &str = "addresses advertisedRoutes authorized blocksIncomingConnections \
     clientVersion connectedToControl created enabledRoutes expires hostname id isEphemeral \
-    isExternal keyExpiryDisabled lastSeen machineKey name nodeId nodeKey os sshEnabled tags \
-    tailnetLockError tailnetLockKey updateAvailable user";
+    isExternal keyExpiryDisabled lastSeen machineKey name nodeId nodeKey os serialNumber \
+    sshEnabled tags tailnetLockError tailnetLockKey updateAvailable user";
 /// Maximum number of query parameters: each is compared with every node.
 const PARAMETERS_MAX: usize = 256;
 
@@ -84,6 +84,10 @@ impl<'a> DeviceView<'a> {
         let hostinfo = node.full_hostinfo();
         let mut device = self.default_fields(node, &hostinfo);
         if self.all_fields {
+            device.posture_identity = node.serial_numbers.as_ref().map(|serials| PostureIdentity {
+                serial_numbers: serials.numbers.clone(),
+                disabled: serials.is_disabled,
+            });
             add_routes_and_ssh(&mut device, node);
             device.client_connectivity =
                 Some(self.connectivity(node, hostinfo.net_info.unwrap_or_default()));
@@ -104,7 +108,8 @@ impl<'a> DeviceView<'a> {
         }
         let mut device = self.default_fields(node, &node.full_hostinfo());
         add_routes_and_ssh(&mut device, node);
-        let device = json!(device);
+        let mut device = json!(device);
+        device["serialNumber"] = json!(node.reported_serial_numbers());
         self.filters.iter().all(|(name, wanted)| match &device[name] {
             Value::Array(items) => {
                 wanted.iter().all(|one| items.iter().any(|element| element == one))
@@ -154,6 +159,7 @@ impl<'a> DeviceView<'a> {
             ssh_enabled: None,
             client_connectivity: None,
             distro: None,
+            posture_identity: None,
         }
     }
 

@@ -44,7 +44,7 @@ fn get<T>(call: &Call, show: fn(DnsSettings) -> T) -> Ready<ApiResult<T>> {
     ready(Ok(show(settings(call, &call.state()))))
 }
 
-fn settings(call: &Call, state: &State) -> DnsSettings {
+pub(crate) fn settings(call: &Call, state: &State) -> DnsSettings {
     DnsSettings::of(&call.streams().config().dns, state)
 }
 
@@ -65,7 +65,7 @@ fn show_split(dns: DnsSettings) -> SplitResponse {
     by_domain(&dns.split, addresses)
 }
 
-fn show_all(dns: DnsSettings) -> ConfigurationResponse {
+pub(crate) fn show_all(dns: DnsSettings) -> ConfigurationResponse {
     ConfigurationResponse {
         nameservers: resolvers(&dns.global),
         split: by_domain(&dns.split, resolvers),
@@ -132,7 +132,7 @@ async fn patch_split(mut call: Call, _: Path<1>, body: SplitRequest) -> ApiResul
     Ok(show_split(settings(&call, &call.newest_state())))
 }
 
-async fn set_all(
+pub(crate) async fn set_all(
     mut call: Call,
     _: Path<1>,
     body: Configuration,
@@ -154,7 +154,11 @@ async fn set_all(
 }
 
 /// Returns to the configuration file. Tailscale's API has no such route.
-async fn reset(mut call: Call, _: Path<1>, _: NoBody) -> ApiResult<ConfigurationResponse> {
+pub(crate) async fn reset(
+    mut call: Call,
+    _: Path<1>,
+    _: NoBody,
+) -> ApiResult<ConfigurationResponse> {
     Ok(show_all(propose(&mut call, None).await?))
 }
 

@@ -97,7 +97,7 @@ async fn get(call: Call, [_, id]: Path<2>, _: NoBody) -> ApiResult<KeyJson> {
     })
 }
 
-async fn create(mut call: Call, _: Path<1>, body: KeyRequest) -> ApiResult<KeyJson> {
+pub(crate) async fn create(mut call: Call, _: Path<1>, body: KeyRequest) -> ApiResult<KeyJson> {
     let state = call.state_for([Part::SETTINGS]);
     call.depend_on(body.creator_id.map(Part::User));
     let area = requested_area(&body, AuthKeys)?;
@@ -198,7 +198,11 @@ async fn create_client(
     Ok(key)
 }
 
-async fn update(mut call: Call, [_, id]: Path<2>, body: KeyRequest) -> ApiResult<KeyJson> {
+pub(crate) async fn update(
+    mut call: Call,
+    [_, id]: Path<2>,
+    body: KeyRequest,
+) -> ApiResult<KeyJson> {
     let state = call.state_for([Part::OauthClient(id.clone())]);
     let client = match find(&state, call.caller(), &id)? {
         Key::Client(client) if requested_area(&body, area_of(client))? == area_of(client) => client,
@@ -218,7 +222,7 @@ async fn update(mut call: Call, [_, id]: Path<2>, body: KeyRequest) -> ApiResult
 }
 
 /// Deletes a client with its tokens, or revokes a pre-auth key, which stays readable.
-async fn delete(call: Call, [_, id]: Path<2>, _: NoBody) -> ApiResult<Warnings> {
+pub(crate) async fn delete(call: Call, [_, id]: Path<2>, _: NoBody) -> ApiResult<Warnings> {
     let state = call.state_for([Part::OauthClient(id.clone())]);
     call.depend_on(id.parse().map(Part::AuthKey));
     let (entity, op): (Entity, Op) = match find(&state, call.caller(), &id)? {

@@ -48,7 +48,11 @@ async fn create(mut call: Call, _: Path<1>, body: ServiceJson) -> ApiResult<Serv
     put(&call, &call.state_for([]), definition(name, body), true).await
 }
 
-async fn set(call: Call, [_, name]: Path<2>, body: ServiceJson) -> ApiResult<ServiceJson> {
+pub(crate) async fn set(
+    call: Call,
+    [_, name]: Path<2>,
+    body: ServiceJson,
+) -> ApiResult<ServiceJson> {
     if body.name.as_ref().is_some_and(|given| !given.is_empty() && *given != name) {
         let detail = "the name differs from the name in the path, and a service cannot be renamed: \
                       create a new service and delete the old one";
@@ -79,7 +83,7 @@ async fn put(
     find(&call.newest_state(), &name).map(render)
 }
 
-async fn delete(call: Call, [_, name]: Path<2>, _: NoBody) -> ApiResult<Empty> {
+pub(crate) async fn delete(call: Call, [_, name]: Path<2>, _: NoBody) -> ApiResult<Empty> {
     if name.len() > NAME_BYTES_MAX {
         // No state has such a service, so the name need not travel through the log.
         find(&call.state_for([]), &name)?;
@@ -111,7 +115,7 @@ fn definition(name: String, body: ServiceJson) -> ServiceDefinition {
     }
 }
 
-fn render(service: &Service) -> ServiceJson {
+pub(crate) fn render(service: &Service) -> ServiceJson {
     ServiceJson {
         name: Some(service.name.clone()),
         display_name: Some(service.display_name.clone()),

@@ -1,10 +1,13 @@
-//! Route `/settings`. Three settings can be changed; the others accept only their current value.
+//! Route `/settings`. Some settings can be changed; the others accept only their current value.
 
 use hydrascale_api_types::NoBody;
 use hydrascale_api_types::v2::settings::{self as endpoints, SettingsJson, UpdateRequest};
 use hydrascale_config::PolicyMode;
-use hydrascale_proto::state::v1::OverrideSettings;
 use hydrascale_proto::state::v1::command::Op;
+use hydrascale_proto::state::v1::{
+    ChangeSettings, Command, OverrideSettings, SettingChange, Transaction,
+};
+use hydrascale_state::settings::Setting;
 use hydrascale_state::{Part, State};
 use serde_json::{Value, json};
 
@@ -42,7 +45,7 @@ fn show(call: &Call, state: &State) -> SettingsJson {
         users_approval_on: false,
         users_role_allowed_to_join_external_tailnets: "none".to_owned(),
         network_flow_logging_on: false,
-        posture_identity_collection_on: false,
+        posture_identity_collection_on: config.settings(state).collects_serial_numbers,
         regional_routing_on: false,
         route_selection: "active-passive-failover".to_owned(),
     }
@@ -62,12 +65,14 @@ async fn update(
         return Ok(settings);
     }
     let mut op = OverrideSettings::default();
+    let mut serial_numbers = None;
     for (name, value) in &body {
         let invalid = |detail: &str| ApiError::bad_request(detail).at(format!("body.{name:.64}"));
         let flag = value.as_bool().ok_or_else(|| invalid("must be true or false"));
         match name.as_str() {
             "devicesApprovalOn" => op.device_approval = Some(flag?),
             "devicesAutoUpdatesOn" => op.auto_update = Some(flag?),
+            "postureIdentityCollectionOn" => serial_numbers = Some(flag?),
             "memberPageOn" => op.member_page = Some(flag?),
             "devicesKeyDurationDays" => {
                 let days = value.as_u64().filter(|days| *days <= KEY_DAYS_MAX);
@@ -83,7 +88,12 @@ async fn update(
         }
     }
     call.set_target(Value::Object(body).to_string());
-    propose(&call, op).await
+    let Some(is_on) = serial_numbers else { return propose(&call, op).await };
+    let change =
+        SettingChange { key: Setting::SerialNumbers.key().to_owned(), value: Some(is_on.into()) };
+    let ops = [op.into(), ChangeSettings { changes: vec![change], keeps_limits: false }.into()];
+    call.propose(Transaction { commands: ops.map(|op| Command { op: Some(op) }).into() }).await?;
+    Ok(show(&call, &call.newest_state()))
 }
 
 fn unchangeable(name: &str) -> ApiError {

@@ -57,7 +57,11 @@ async fn get(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<WebhookJson> {
     render(&call, &state, find(&state, &id)?)
 }
 
-async fn create(mut call: Call, _: Path<1>, body: CreateRequest) -> ApiResult<WebhookJson> {
+pub(crate) async fn create(
+    mut call: Call,
+    _: Path<1>,
+    body: CreateRequest,
+) -> ApiResult<WebhookJson> {
     let state = call.state_for([]);
     let url = body.endpoint_url.unwrap_or_default();
     if let Err(error) = call.webhooks().destinations.parse(&url) {
@@ -77,7 +81,11 @@ async fn create(mut call: Call, _: Path<1>, body: CreateRequest) -> ApiResult<We
     propose(&call, op, Some(secret)).await
 }
 
-async fn update(call: Call, [id]: Path<1>, body: UpdateRequest) -> ApiResult<WebhookJson> {
+pub(crate) async fn update(
+    call: Call,
+    [id]: Path<1>,
+    body: UpdateRequest,
+) -> ApiResult<WebhookJson> {
     let op = Op::UpdateWebhook(UpdateWebhook {
         id: managed_id(&call, &id)?,
         subscriptions: checked_subscriptions(call.caller(), body.subscriptions)?,
@@ -103,7 +111,7 @@ async fn test(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Empty> {
     Ok(Empty {})
 }
 
-async fn delete(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Empty> {
+pub(crate) async fn delete(call: Call, [id]: Path<1>, _: NoBody) -> ApiResult<Empty> {
     let id = managed_id(&call, &id)?;
     let op = Op::DeleteWebhook(DeleteWebhook { id });
     call.propose(op).await?;
@@ -118,7 +126,7 @@ async fn propose(call: &Call, op: Op, secret: Option<String>) -> ApiResult<Webho
     Ok(WebhookJson { secret, ..json })
 }
 
-fn render(call: &Call, state: &State, webhook: &WebhookRow) -> ApiResult<WebhookJson> {
+pub(crate) fn render(call: &Call, state: &State, webhook: &WebhookRow) -> ApiResult<WebhookJson> {
     let url = call.webhooks().decrypt(state, Field::Url, webhook)?;
     let provider = PROVIDERS.iter().find(|provider| provider.1 == webhook.provider());
     Ok(WebhookJson {

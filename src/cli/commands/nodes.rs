@@ -4,6 +4,7 @@ mod check;
 mod edit;
 mod filter;
 mod list;
+mod posture;
 mod prune;
 mod select;
 mod show;
@@ -40,6 +41,7 @@ use self::edit::Edit;
 pub use self::edit::{RoutesArgs, TagArgs};
 pub use self::list::ListArgs;
 pub(crate) use self::list::is_expired;
+pub use self::posture::{ImportArgs, PostureCommand};
 pub use self::prune::PruneArgs;
 pub use self::select::{NodeArgs, NodesArgs};
 pub(crate) use self::select::{find_filter, find_id, with_node_id};
@@ -146,9 +148,9 @@ pub enum NodesCommand {
     /// Manage the attributes that a node gets in addition to the policy's nodeAttrs
     #[command(subcommand)]
     Attributes(AttributesCommand),
-    /// Manage the posture attributes of a node
+    /// Manage the posture attributes and the serial numbers of nodes
     #[command(subcommand)]
-    Posture(AttributesCommand),
+    Posture(PostureCommand),
     /// Update the IP addresses of all nodes to the configured prefixes
     Backfillips,
 }
@@ -243,7 +245,7 @@ pub async fn run(
         NodesCommand::Approval(command) => device_approval::run(command, context).await,
         NodesCommand::ApproveRoutes(args) => approve_routes(args, context).await,
         NodesCommand::Attributes(command) => attributes::run(Group::Node, command, context).await,
-        NodesCommand::Posture(command) => attributes::run(Group::Posture, command, context).await,
+        NodesCommand::Posture(command) => posture::run(command, context).await,
         NodesCommand::Backfillips => backfill(context).await,
     }
 }

@@ -1,6 +1,7 @@
 //! The `users` commands.
 
 mod create;
+mod invite;
 mod link;
 mod list;
 mod lookup;
@@ -24,6 +25,7 @@ use crate::table::{Table, or_empty};
 use crate::targets::{Target, for_each};
 
 pub use self::create::CreateArgs;
+pub use self::invite::{EndArgs, InviteArgs};
 pub use self::link::LinkArgs;
 pub use self::list::FilterArgs;
 pub(crate) use self::lookup::{find, find_any, find_id, find_if_allowed, parameter};
@@ -37,6 +39,10 @@ const OWNS_NODES_REMEDY: &str = "transfer the user's nodes with `nodes move`, de
 pub enum UsersCommand {
     /// Create a user
     Create(CreateArgs),
+    /// Invite a guest, who gets only what the policy gives to their address or their groups
+    Invite(InviteArgs),
+    /// Set the time at which the access of a user or a guest ends
+    SetEnd(EndArgs),
     /// List users
     List(FilterArgs),
     /// Show users with their roles, groups and nodes; without a user, the same as `list`
@@ -162,6 +168,8 @@ pub async fn run(
 ) -> anyhow::Result<()> {
     match command {
         UsersCommand::Create(args) => create::run(args, context).await,
+        UsersCommand::Invite(args) => invite::invite(args, context).await,
+        UsersCommand::SetEnd(args) => invite::set_end(args, context).await,
         UsersCommand::List(filter) => list::run(filter, spelling, context).await,
         UsersCommand::Show { users, filter } if users.is_empty() => {
             list::run(filter, spelling, context).await
@@ -223,6 +231,10 @@ async fn set_suspended(
         let name = label(&user);
         let sentence = match answer.user.suspended_by.as_slice() {
             [] => format!("User {name} is active"),
+            sources if sources.iter().any(|source| source == "end-date") => format!(
+                "User {name} is suspended by: {}; `users set-end` moves the end date",
+                sources.join(", ")
+            ),
             sources => format!("User {name} is suspended by: {}", sources.join(", ")),
         };
         secrets

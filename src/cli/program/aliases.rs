@@ -30,6 +30,7 @@ const NOUNS: &[(&str, &[&str])] = &[
     ("tailnets", &["tailnet"]),
     ("users", &["user"]),
     ("webhooks", &["webhook"]),
+    ("inventories", &["inventory"]),
 ];
 
 /// Commands, and the words that mean them. A word goes to the first command that a resource has.

@@ -8,6 +8,7 @@ use super::{Invocation, block_on, completion, version};
 use crate::commands::access::AccessCommand;
 use crate::commands::api::ApiArgs;
 use crate::commands::apikeys::ApikeysCommand;
+use crate::commands::apply::{self, ApplyArgs};
 use crate::commands::audit::AuditCommand;
 use crate::commands::auth::AuthCommand;
 use crate::commands::certificate::CertificateCommand;
@@ -17,6 +18,7 @@ use crate::commands::debug::DebugCommand;
 use crate::commands::dns::DnsCommand;
 use crate::commands::federated_identities::FederatedIdentitiesCommand;
 use crate::commands::groups::GroupsCommand;
+use crate::commands::inventories::{self, InventoriesCommand};
 use crate::commands::keys::KeysCommand;
 use crate::commands::login::LoginArgs;
 use crate::commands::nodes::NodesCommand;
@@ -130,6 +132,11 @@ pub enum CommonCommand {
     /// List and replay recorded SSH sessions
     #[command(subcommand)]
     Sessions(SessionsCommand),
+    /// Make the tailnet's configuration match a file, or print it as one
+    Apply(ApplyArgs),
+    /// Manage the providers and files from which nodes get posture attributes
+    #[command(subcommand)]
+    Inventories(InventoriesCommand),
     /// Undo a change, or all changes of a credential or a user since a time
     ///
     /// Shows a preview and asks. Changes of nodes, users, the policy, routes, DNS, services and
@@ -238,6 +245,8 @@ async fn call(command: CommonCommand, context: &mut Context<'_, '_>) -> anyhow::
         CommonCommand::Audit(command) => audit::run(command, context).await,
         CommonCommand::Connections(command) => connections::run(command, context).await,
         CommonCommand::Sessions(command) => sessions::run(command, context).await,
+        CommonCommand::Apply(args) => apply::run(args, context).await,
+        CommonCommand::Inventories(command) => inventories::run(command, context).await,
         CommonCommand::Undo(args) => undo::run(args, context).await,
         CommonCommand::Certificate(command) => certificate::run(command, context).await,
         CommonCommand::Dns(command) => dns::run(command, context).await,

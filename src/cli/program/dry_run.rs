@@ -13,12 +13,14 @@ const FLAG: &str = "dry-run";
 pub(crate) const TAILNET_COMMANDS: &[&str] = &[
     "access",
     "apikeys",
+    "apply",
     "auth",
     "connections",
     "credentials",
     "debug",
     "dns",
     "federated-identities",
+    "inventories",
     "machines",
     "namespaces",
     "nodes",
@@ -35,7 +37,7 @@ pub(crate) const TAILNET_COMMANDS: &[&str] = &[
     "webhooks",
 ];
 
-/// Their subcommands that leave the tailnet as it is.
+/// Their subcommands that leave the tailnet as it is, or whose effect comes from a later poll.
 const READS: &[&str] = &[
     "access",
     "check",
@@ -54,10 +56,12 @@ const READS: &[&str] = &[
     "preview",
     "report",
     "reserved",
+    "serials",
     "settings",
     "show",
     "sockstats",
     "status",
+    "sync",
     "test",
 ];
 

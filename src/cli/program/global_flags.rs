@@ -58,6 +58,8 @@ const WITH_TABLES: &[&str] = &[
     "credentials show",
     "dns get",
     "dns settings",
+    "nodes posture import",
+    "nodes posture serials",
     "nodes prune",
     "nodes update",
     "policy access",

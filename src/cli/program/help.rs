@@ -18,6 +18,7 @@ const TEST_TOOLS: [&str; 2] = ["mockoidc", "debug create-node"];
 const LESS_COMMON: &[&str] = &[
     "agent",
     "api",
+    "apply",
     "certificate",
     "completion",
     "config",
@@ -32,6 +33,7 @@ const LESS_COMMON: &[&str] = &[
     "health",
     "import",
     "ingress",
+    "inventories",
     "logout",
     "oauth-clients",
     "recorder",
@@ -55,7 +57,7 @@ Most resources have the subcommands list, show, create and delete. Other common 
 
 Names follow the subcommand, as in `nodes delete laptop phone`. Times look like 30d or 2027-01-31.
 Add --dry-run to preview a change to a tailnet, and --tailnet NAME to select another tailnet.
-Run `hydrascale help --all` for more commands, such as sessions, connections, api and switch.
+Run `hydrascale help --all` for more commands, such as apply, inventories, sessions and api.
 ";
 
 /// Titles of the groups of commands, each with its commands.
@@ -72,7 +74,9 @@ pub const GROUPS: [(&str, &[&str]); 6] = [
             "dns",
             "services",
             "settings",
+            "inventories",
             "reservations",
+            "apply",
             "undo",
         ],
     ),

@@ -44,6 +44,8 @@ const fn is_routine(op: &Op) -> bool {
             | Op::ObserveNodes(_)
             | Op::SetRouterHealth(_)
             | Op::ReportServices(_)
+            | Op::ReportSerialNumbers(_)
+            | Op::SyncInventory(_)
             | Op::DequeueEvents(_)
             | Op::AdvanceLogStream(_)
             | Op::TrimAccessHistory(_)

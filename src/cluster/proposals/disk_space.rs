@@ -83,6 +83,7 @@ const fn can_wait(op: &Op) -> bool {
             | Op::CreateUser(_)
             | Op::CreateWebhook(_)
             | Op::ImportRows(_)
+            | Op::InviteGuest(_)
             | Op::RecordRefusedClient(_)
             | Op::RegisterNode(_)
             | Op::RequestAccess(_)

@@ -20,7 +20,10 @@ pub(crate) fn warnings(state: &State, now: Timestamp) -> Vec<Finding> {
     let max = state.settings().map(|settings| settings.max_lifetimes()).unwrap_or_default();
     // Keys are short-lived, and stop as an ordinary part of a suspension.
     let stopped = state.stopped_secrets(now).filter(|secret| {
-        matches!(secret, Entity::Client(_) | Entity::Webhook(_) | Entity::Stream(_))
+        matches!(
+            secret,
+            Entity::Client(_) | Entity::Webhook(_) | Entity::Stream(_) | Entity::Inventory(_)
+        )
     });
     stopped
         .take(LISTED_MAX)

@@ -26,9 +26,12 @@ const OFFLINE: [&str; 5] =
     ["backup drill", "backup restore", "backup list", "cluster init", "config migrate"];
 /// Commands that need a signed-in user; `access.rs` runs their examples.
 const PERSONAL: [&str; 3] = ["access request", "access approve", "access deny"];
-/// Commands that need a reviewer, a receiver or a recording; `reviews.rs`, `streams.rs` and
-/// `archive.rs` run all their examples.
-const IN_SEQUENCE: [&str; 6] = [
+/// Commands that need a reviewer, a receiver, a recording or an inventory; `reviews.rs`,
+/// `streams.rs`, `archive.rs` and `inventories.rs` run all their examples.
+const IN_SEQUENCE: [&str; 9] = [
+    "inventories",
+    "nodes posture confirm",
+    "nodes posture import",
     "access reviews",
     "audit streams",
     "audit verify --bucket",
@@ -73,7 +76,7 @@ const PLACEHOLDERS: [(&str, &str, &str); 5] = [
 ];
 
 /// Endings of the arguments that name a file or a directory.
-const FILES: [&str; 6] = [".hujson", ".json", ".jsonl", ".key", ".keys", "/man1"];
+const FILES: [&str; 7] = ["tailnet.yaml", ".hujson", ".json", ".jsonl", ".key", ".keys", "/man1"];
 
 pub(super) async fn office() -> TestTailnet {
     let mut world = TestTailnet::new().await;
@@ -156,6 +159,7 @@ fn substitute(word: &str, replica: &Replica, dir: &Path) -> Result<String, Strin
     let path = dir.join(word.trim_start_matches('/'));
     let written = match word {
         "policy.hujson" => std::fs::write(&path, POLICY.replace("5432", "443")),
+        "tailnet.yaml" => std::fs::write(&path, run(replica, "apply --print")?),
         "audit.jsonl" => std::fs::write(&path, run(replica, "audit export")?),
         _ => Ok(()),
     };

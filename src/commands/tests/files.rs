@@ -55,8 +55,10 @@ const UNREAD_KEYS: &[&str] = &[
 /// Arguments without which a command does not read its file, by the start of the command.
 const ARGUMENTS: &[(&str, &str)] = &[
     ("api --input", "/api/v1/policy/check"),
+    ("apply", "--dry-run"),
     ("audit streams", "siem --format json --url http://10.0.0.1"),
     ("import headscale", "--dry-run --db DATABASE"),
+    ("inventories set", "fleet --url http://10.0.0.1"),
     ("oidc set", "--issuer invalid --client-id c"),
     ("policy check --members", "--offline -"),
     ("policy set", "--dry-run"),

@@ -19,7 +19,9 @@ use tokio::runtime::Runtime;
 use super::{call, environment, mask, serve, start_replica};
 
 /// Groups of commands that have one form.
-const ONE_FORM: [&str; 29] = [
+const ONE_FORM: [&str; 31] = [
+    "apply",
+    "inventories",
     "keys",
     "tailnets",
     "access",

@@ -35,7 +35,7 @@ const GUESSES: &[(&str, &str)] = &[
     ("flows list", "connections list"),
     ("access unused", "access report --unused"),
     ("apikeys rotate x", "credentials take-over"),
-    ("users invite ann", "users create"),
+    ("invite ann", "users invite"),
     ("users block ann", "users suspend"),
     ("users unblock ann", "users restore"),
     ("users promote ann", "users role set"),

@@ -13,7 +13,9 @@ use hydrascale_proto::state::v1::{ScimProvider, ScimRole};
 use hydrascale_state::{User, UserRole, provider_group};
 use hydrascale_types::{parse_go_duration, parse_prometheus_duration};
 
-use self::admission::{ClosedIn, read_list, refuse_stray_rules, tidy_addresses, tidy_groups};
+use self::admission::{
+    ClosedIn, Guests, read_list, refuse_stray_rules, tidy_addresses, tidy_groups,
+};
 use super::client::ApiSecret;
 use super::scim::ScimConfig;
 use crate::address::ServerUrl;
@@ -96,6 +98,8 @@ pub struct ProviderConfig {
     pub allowed_groups: Vec<String>,
     /// True if the lists are empty on purpose (`admit_all`).
     pub admits_all: bool,
+    /// Whether invited guests can log in (`guests`).
+    pub guests: Guests,
     /// Tailnets in which nobody may log in, because the keys have a mistake.
     pub closed_in: ClosedIn,
     /// True if a node expires with the ID token of its login.
@@ -325,6 +329,7 @@ impl ProviderConfig {
             allowed_users: tidy_addresses(&read_list(reader, &key("allowed_users"))),
             allowed_groups: tidy_groups(&read_list(reader, &key("allowed_groups"))),
             admits_all: reader.bool(&key("admit_all")).unwrap_or(false),
+            guests: reader.parse(&key("guests"), Guests::parse).unwrap_or_default(),
             closed_in: ClosedIn::Nowhere,
             use_expiry_from_token: reader.bool(&key("use_expiry_from_token")).unwrap_or(false),
             roles: read_roles(reader, &key("roles")),

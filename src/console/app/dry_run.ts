@@ -3,6 +3,7 @@
 import type { ComponentChildren } from 'preact';
 import { ApiError, type Options, asError, call, cancelChanges, changeSignal } from './api';
 import { callAndFollow } from './enforcement';
+import { managedWarning } from './managed';
 import type { Risk } from './openapi';
 import { redraw } from './redraw';
 
@@ -70,6 +71,11 @@ export const isInconclusive = ({ status }: ApiError) => status === 0 || status =
 /** Like `call`, but asks before a risky change, and again if its effects have changed. */
 export async function callReviewed<T>(request: string, options: ChangeOptions<T>): Promise<T> {
   const signal = changeSignal();
+  const warning = !options.series?.accepted.has('managed') && (await managedWarning(request, options.body));
+  if (warning)
+    await ask('Change what a file manages?', withRisks([{ code: 'managed', text: warning }]), {
+      series: options.series,
+    });
   let ifEffects = await review(request, options);
   for (;;) {
     try {
@@ -94,10 +100,14 @@ export async function lockoutsOf(request: string, options: Options = {}) {
 /** Asks about the lockouts of requests that have not been sent, if there are any. Throws if the user declines. */
 export async function confirmLockouts(lockouts: Risk[]) {
   const risks = LOCKOUTS.flatMap(({ code }) => lockouts.find((risk) => risk.code === code) ?? []);
+  if (risks.length > 0) await ask('', withRisks(risks), {});
+}
+
+/** Returns a preview that has nothing but risks. */
+function withRisks(risks: Risk[]): DryRun {
   const none = { items: [], total: 0 };
   const sections = { gained: none, lost: none, potential: none, hosts: none, nodes: none, netmaps: none };
-  const effects = { ...sections, risks, incomplete: false, filtered: false };
-  if (risks.length > 0) await ask('', { effects, notes: [], fingerprint: '' }, {});
+  return { effects: { ...sections, risks, incomplete: false, filtered: false }, notes: [], fingerprint: '' };
 }
 
 /** Asks if the change is risky. A preview that fails must not prevent it: it may be an urgent revocation. */

@@ -6,6 +6,7 @@ import { decisionCount } from './access/requests';
 import { Health } from './cluster/health';
 import { EnforcementNotice } from './enforcement_notice';
 import { can, live } from './live';
+import { ManagedNotice } from './managed';
 import { BlockedAccount, ClosedTailnet, HiddenActions, Unreadable, blockedUser } from './obstacles';
 import { PAGES, type PageEntry, findPage, isReadable } from './pages';
 import { waitingCount } from './pages/logins';
@@ -170,6 +171,7 @@ const Content = ({ entry }: { entry?: PageEntry }) => (
   <>
     <ClosedTailnet />
     <EnforcementNotice />
+    {entry && isReadable(entry) && <ManagedNotice page={entry.path} />}
     {!entry && <Page title="Page not found" summary="Choose a page from the navigation." />}
     {entry && !isReadable(entry) && <Unreadable entry={entry} />}
     {entry && isReadable(entry) && <entry.Content />}

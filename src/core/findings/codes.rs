@@ -371,6 +371,24 @@ codes! {
     AccessReviewNotStarted = "access_review_not_started", Warning,
         "start another review, and turn off the repetition of this one with `access reviews set`";
 
+    // Inventories
+    /// The provider of an inventory does not answer. Its attributes last for the grace period.
+    InventoryUnreachable = "inventory_unreachable", Warning,
+        "fix the provider, or correct its settings with `inventories set`";
+    /// Many nodes would lose their attributes at once, which waits for a confirmation.
+    InventoryRemovalHeld = "inventory_removal_held", Warning,
+        "check the provider; if it is right, run `inventories sync --allow-removal`";
+    /// The attributes from an inventory expire soon, or have expired.
+    InventoryOutdated = "inventory_outdated", Warning,
+        "import a newer file, fix the provider, or run `inventories delete`";
+    /// There are inventories, but no serial numbers are collected.
+    SerialNumbersOff = "serial_numbers_off", Warning,
+        "run `settings set posture.collect_serial_numbers true`";
+    /// Nodes report a serial number that does not belong to their device, and get no attributes.
+    SerialNumberDuplicated = "serial_number_duplicated", Warning,
+        "find them with `nodes posture serials --flagged`; delete each, or run `nodes posture confirm`";
+
+
     // Other versions
     /// The warning was recorded without a code, or has the code of a newer version. Its text says
     /// what to do.

@@ -156,6 +156,8 @@ pub struct Names {
     pub(super) internet_ipsets: BTreeSet<String>,
     /// Conditions by posture name (`posture:…`).
     pub postures: BTreeMap<String, Posture>,
+    /// True if one of them has a message.
+    pub has_posture_alerts: bool,
 }
 
 /// A rule of `acls`.

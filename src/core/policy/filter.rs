@@ -239,6 +239,7 @@ impl<'a> Subject<'a> {
 
     fn ports(&self, target: &Target, connections: &Connections) -> Vec<NetPortRange> {
         let texts = match target {
+            Target::Any if self.input.table.guests.contains(self.index) => Vec::new(),
             Target::Any => vec!["*".to_owned()],
             Target::Term(term) => {
                 let resolved =

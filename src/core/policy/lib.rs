@@ -47,6 +47,7 @@ pub use self::applications::{APP_CONNECTORS, Application};
 pub use self::attributes::known::{NEXTDNS, attribute_warning, is_nextdns_profile};
 pub use self::attributes::update::{InvalidAttribute, attribute_updates};
 pub use self::attributes::{ATTRIBUTES_OF_ALL, SUGGEST_EXIT_NODE, risk as attribute_risk};
+pub use self::check::spelling::closest;
 pub use self::check::{
     CheckedPolicy, Members, OfflineCheck, UnmatchedRule, Warnings, check, check_offline,
     check_offline_with, unmatched_rules,
@@ -64,7 +65,9 @@ pub use self::login::{LoginDecision, SSH_CHECK_URL};
 pub use self::node_table::policy_users::PolicyUsers;
 pub use self::parsed_policy::ParsedPolicy;
 pub use self::permissions::Permissions;
-pub use self::posture::{Comparison, Condition, Literal, Posture, built_in_attributes};
+pub use self::posture::{
+    Comparison, Condition, Literal, Posture, PostureAlert, built_in_attributes,
+};
 pub use self::references::{pending_email_matches, references};
 pub use self::requestable::{InvalidParty, user_of_party};
 pub use self::routing::ChooseRouter;

@@ -17,10 +17,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use hydrascale_state::{Change, Node, NodeChange, Service, State};
+use hydrascale_state::{Change, Node, NodeChange, Service, State, User, UserKey};
 use hydrascale_types::{NodeId, UserId};
 use imbl::{OrdMap, Vector};
-use ipnet::Ipv4Net;
+use ipnet::{IpNet, Ipv4Net};
 
 use self::approved_routes::{ApprovedRoute, ApprovedRoutes, SortKey};
 use self::node_lists::NodeLists;
@@ -51,6 +51,8 @@ pub(super) struct NodeTable {
     nodes: Vector<Option<Arc<PolicyNode>>>,
     /// Indexes that have a node.
     all: NodeSet,
+    /// Nodes of guests. Only selectors for their users or groups include them.
+    pub(super) guests: NodeSet,
     owned: NodeLists<UserId>,
     tagged: NodeLists<String>,
     addresses: OrdMap<IpAddr, NodeId>,
@@ -137,6 +139,9 @@ impl NodeTable {
             let index = table.size();
             Arc::make_mut(&mut table.ids).push(node.id);
             table.all.insert(index);
+            if table.is_of_guest_user(&node) {
+                table.guests.insert(index);
+            }
             table.addresses.extend(node.addresses.iter().map(|address| (*address, node.id)));
             table.owned.move_index(index, [&[], node.owner.as_slice()]);
             table.tagged.move_index(index, [&[], node.tags.as_slice()]);
@@ -159,6 +164,8 @@ impl NodeTable {
         self.all = NodeSet::of(self.iter().map(|(index, _)| index));
         let owners = self.iter().filter_map(|(index, node)| Some((node.owner?, index)));
         self.owned = NodeLists::of(owners);
+        let guests = self.users.all.find(UserKey::Guest).flat_map(|guest| self.owned(guest.id));
+        self.guests = NodeSet::of(guests.copied());
         let tags = self
             .iter()
             .flat_map(|(index, node)| node.tags.iter().map(move |tag| (tag.clone(), index)));
@@ -242,6 +249,13 @@ impl NodeTable {
         }
         self.nodes.set(index, new.clone());
         self.all.set(index, new.is_some());
+        let is_guest = new
+            .as_ref()
+            .and_then(|node| state.user(node.owner?))
+            .is_some_and(|user| user.is_guest());
+        if self.guests.contains(index) != is_guest {
+            self.guests.set(index, is_guest);
+        }
         let both = [&old, &new].map(Option::as_deref);
         let owners = both.map(|node| node.map_or(&[][..], |node| node.owner.as_slice()));
         self.owned.move_index(index, owners);
@@ -329,6 +343,32 @@ impl NodeTable {
     /// Returns the indexes of the owner's nodes, in order.
     pub(super) fn owned(&self, owner: UserId) -> &[usize] {
         self.owned.get(&owner)
+    }
+
+    /// Returns true if a node of this table belongs to a guest.
+    pub(super) fn is_guest(&self, node: &PolicyNode) -> bool {
+        !self.guests.is_empty() && self.is_of_guest_user(node)
+    }
+
+    fn is_of_guest_user(&self, node: &PolicyNode) -> bool {
+        node.owner.and_then(|owner| self.users.user(owner)).is_some_and(User::is_guest)
+    }
+
+    /// Returns the addresses that no range includes.
+    pub(super) fn guest_addresses(&self) -> AddressSet {
+        AddressSet::of(
+            self.nodes_at(&self.guests).flat_map(|node| &node.addresses).copied().map(IpNet::from),
+        )
+    }
+
+    /// Returns true if the same guests have the same addresses as in an earlier table.
+    pub(super) fn has_guests_of(&self, earlier: &Self, changed_nodes: &[ChangedNode]) -> bool {
+        changed_nodes.iter().all(|node| {
+            match (earlier.guests.contains(node.index), self.guests.contains(node.index)) {
+                (true, true) => !node.is_readdressed(),
+                (was_guest, is_guest) => was_guest == is_guest,
+            }
+        })
     }
 
     /// Returns the indexes of the nodes with a tag, in order.

@@ -104,6 +104,11 @@ impl Permissions {
             .collect()
     }
 
+    /// Returns true if the file defines a group.
+    pub fn has_group(&self, name: &str) -> bool {
+        self.document.names.groups.contains_key(name)
+    }
+
     /// Returns the places where the policy names a user, in file order.
     pub fn mentions(&self, user: &User) -> Vec<String> {
         let names = [&user.name, &user.email, &user.provider_id];

@@ -24,6 +24,19 @@ pub(super) type Attributes = BTreeMap<String, Literal>;
 pub struct Posture {
     /// In the order of the file.
     pub conditions: Vec<Condition>,
+    /// From `onFailure`.
+    pub alert: Option<PostureAlert>,
+}
+
+/// Message for the user of a device that fails a posture.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PostureAlert {
+    /// The administrator's words.
+    pub message: String,
+    /// False if only the member's page shows it.
+    pub is_shown_on_device: bool,
+    /// True if the device should also show a notification.
+    pub notifies: bool,
 }
 
 /// One condition, such as `node:tsVersion >= '1.40'`.

@@ -12,6 +12,7 @@ mod exit_nodes;
 pub(crate) mod follow;
 mod formats;
 mod fuzz;
+mod guests;
 mod legacy_names;
 mod legacy_tailnet;
 mod offline;

@@ -14,6 +14,7 @@ mod migration;
 pub(crate) mod old_rules;
 pub(crate) mod precondition;
 pub(crate) mod result;
+mod transaction;
 pub(crate) mod txn;
 pub(crate) mod work;
 
@@ -123,6 +124,7 @@ fn is_known(command: &Command) -> bool {
     match &command.op {
         None => false,
         Some(Op::Batch(batch)) => batch.commands.iter().all(is_known),
+        Some(Op::Transaction(transaction)) => transaction.commands.iter().all(is_known),
         Some(Op::Audited(audited)) => audited.command.as_deref().is_none_or(is_known),
         Some(_) => true,
     }

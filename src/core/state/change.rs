@@ -60,6 +60,8 @@ pub struct Change {
     pub services: bool,
     /// True if [`super::State::alarms`] changed.
     pub alarms: bool,
+    /// True if [`super::State::inventories`] changed.
+    pub inventories: bool,
     /// True if [`super::State::is_duplicated`] changed for a node that still exists.
     pub duplicates: bool,
     /// True if a restore has brought deleted nodes back. A merged change may list them as removed.
@@ -123,6 +125,7 @@ impl Change {
             dns_challenges,
             services,
             alarms,
+            inventories,
             duplicates,
             revived_nodes,
             journal_evictions,
@@ -152,6 +155,7 @@ impl Change {
         self.dns_challenges |= dns_challenges;
         self.services |= services;
         self.alarms |= alarms;
+        self.inventories |= inventories;
         self.duplicates |= duplicates;
         self.revived_nodes |= revived_nodes;
         self.journal_evictions += journal_evictions;
@@ -183,8 +187,8 @@ pub struct NodeChange {
     pub hostinfo: bool,
     /// True if [`Node::attributes`] changed; the policy engine determines the effect on netmaps.
     pub attributes: bool,
-    /// True if only other fields of it changed, such as NetInfo, or [`Node::learned`]; a new home
-    /// region also sets `home_derp`.
+    /// True if only other fields of it changed, such as NetInfo, or [`Node::learned`] or the serial
+    /// numbers; a new home region also sets `home_derp`.
     pub details: bool,
     /// True if facts changed that only the events of webhooks use.
     pub marks: bool,
@@ -285,7 +289,9 @@ impl NodeChange {
                 || old.hostinfo.routable_ips != new.hostinfo.routable_ips,
             hostinfo,
             attributes: old.attributes != new.attributes,
-            details: details || old.learned != new.learned,
+            details: details
+                || old.learned != new.learned
+                || old.serial_numbers != new.serial_numbers,
             node_key: old.node_key != new.node_key,
             disco_key: old.disco_key != new.disco_key,
             endpoints: old.endpoints != new.endpoints,

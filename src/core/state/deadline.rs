@@ -37,6 +37,10 @@ pub(super) enum Deadline {
     Grace(UserId),
     /// A request of the user for access ends, or is deleted.
     Access(UserId),
+    /// The end date of the user is near, or has come.
+    EndDate(UserId),
+    /// The attributes from this inventory are no longer valid: some nodes lose them.
+    Inventory(String),
     /// The deleted tailnet can no longer be brought back: its entry is removed.
     Tailnet(TailnetId),
     /// The router has worked for long enough since its failure: it can take its routes back.
@@ -90,6 +94,8 @@ impl Deadlines {
             | Deadline::SignIn(_)
             | Deadline::Grace(_)
             | Deadline::Access(_)
+            | Deadline::EndDate(_)
+            | Deadline::Inventory(_)
             | Deadline::Tailnet(_)
             | Deadline::Failback(_)
             | Deadline::Restore

@@ -14,9 +14,11 @@ mod credentials;
 mod deadline;
 mod dns;
 mod import;
+pub mod inventories;
 pub mod lock;
 mod log_streams;
 mod logins;
+mod managed;
 mod names;
 mod nodes;
 mod policies;
@@ -41,7 +43,9 @@ pub mod testing;
 mod tests;
 
 pub use hydrascale_proto::state::v1::dependency::Part;
-pub use hydrascale_proto::state::v1::{RefreshDenial, RegisterMethod, SuspendedBy, UserRole};
+pub use hydrascale_proto::state::v1::{
+    ConfigSection, RefreshDenial, RegisterMethod, SuspendedBy, UserRole,
+};
 
 pub use self::access_history::{
     AccessHistory, PastNode, PastNodes, Replay, ReplayCause, ReplayStep,
@@ -83,6 +87,7 @@ pub use self::log_streams::is_stream_name;
 pub use self::logins::interactive::PendingLogin;
 pub use self::logins::ssh::limit::SshLoginLimit;
 pub use self::logins::ssh::{SshApproval, SshCheck, SshLogin};
+pub use self::managed::section_area;
 pub use self::names::reservations::{InvalidName, Name, References};
 pub use self::names::{
     Reserved, label_of, normal_domain, profile_text_problem, tag_problem, tags_not_permitted,
@@ -133,6 +138,7 @@ pub use self::testing::unique::assert_unique;
 pub use self::undo::plan::{Obstacle, UndoPlan, UndoRequest};
 pub use self::undo::{Deleted, UNDO_RETENTION};
 pub use self::users::access::is_listed;
+pub use self::users::guests::invitation_hash;
 pub use self::users::links::LINKS_MAX;
 pub use self::users::provider::{USER_GROUPS_MAX, provider_group, provider_id};
 pub use self::users::scim::{Directories, Directory, ScimKey};

@@ -158,6 +158,11 @@ hydrascale_machine::reasons! {
     funnel_records_invalid(name, max)
         "the records of {name:?} need a DNS name and at most {max} IP addresses";
     group_not_requestable(name) "{name:?} cannot be requested: see `access groups list`";
+    guest_is_member(id)
+        "user {id} has this address and is no guest: give that user an end date with `users \
+         set-end`, or invite another address";
+    guest_suspended(id) "user {id} is suspended: run `users restore` first";
+    guest_without_end() "a guest always has an end date: give a later one instead";
     home_derp_too_large(home) "home_derp {home} is above 65535";
     hostinfo_invalid()
         "Hostinfo is not understood: it is not valid JSON, or a field has the wrong type";
@@ -183,6 +188,22 @@ hydrascale_machine::reasons! {
     import_tags_unsorted() "the tags are not sorted and unique";
     import_user_unnamed() "the user has neither a name nor a valid provider id";
     imported_credential_not_found() "imported credential not found";
+    inventory_name_invalid(name)
+        "invalid name {name:?}: use up to 32 letters and digits, other than node, ip, self and custom";
+    inventory_not_found(name) "there is no inventory {name:?}: see `inventories list`";
+    inventory_source_differs(name)
+        "the inventory {name} has another source: import under another name, or delete it first";
+    inventory_without_provider(name)
+        "the inventory {name} comes from a file: run `nodes posture import` again";
+    invitation_account_taken()
+        "this account already belongs to a user of this network: accept the invitation with another";
+    invitation_invalid(max)
+        "an invitation needs one email address, and at most {max} groups that start with group:";
+    invitation_not_accepted()
+        "this address was invited as a guest: open the link of the invitation first, or ask an \
+         administrator for a new link, or to delete the guest";
+    invitation_not_valid()
+        "this account has no valid invitation: ask the person who invited you for a new one";
     key_hash_invalid(prefix, length) "hash of key {prefix} has {length} bytes instead of 32";
     key_prefix_invalid() "key prefix is not 12 hex digits";
     key_prefix_taken(prefix)
@@ -433,6 +454,10 @@ hydrascale_machine::reasons! {
          use another credential";
     secret_not_exposed(entity)
         "no former user knows the secret of {entity}: there is nothing to confirm";
+    serial_numbers_invalid(max, bytes)
+        "a node can report at most {max} serial numbers, of {bytes} ASCII characters each";
+    serial_numbers_missing(id)
+        "node {id} reports no usable serial number, or has just changed it: see `nodes show`";
     service_address_invalid(text)
         "invalid address {text:?}: a service has one IPv4 and one IPv6 address, such as 100.64.0.9";
     service_address_not_allowed(ip)
@@ -569,6 +594,8 @@ hydrascale_machine::reasons! {
     too_many_endpoints(length, max)
         "too many endpoints ({length}): the limit is {max} per node";
     too_many_funnel_names(max) "Funnel can publish at most {max} names";
+    too_many_inventories(max, bytes)
+        "there can be at most {max} inventories, whose settings have up to {bytes} bytes";
     too_many_key_scopes(count, max)
         "the API key has {count} scopes, but the limit is {max}: name one tag that owns the others";
     too_many_links(max) "a command can link at most {max} users";
@@ -596,6 +623,8 @@ hydrascale_machine::reasons! {
     too_many_streams(max, bytes) "there can be at most {max} log streams, of {bytes} bytes each";
     too_many_tags(length, max) "too many tags ({length}): the limit is {max}";
     too_many_webhooks(max) "there can be at most {max} webhooks: delete one first";
+    transaction_part_invalid(name) "{name} cannot be part of a transaction";
+    transaction_too_large(count) "these {count} changes are too much at once: apply them in parts";
     undo_address_taken(address, id)
         "address {address} now belongs to node {id}: change its address or delete it first";
     undo_changed_later() "it was changed again later: undo that change first";
@@ -615,6 +644,9 @@ hydrascale_machine::reasons! {
     undo_value_invalid() "the stored value cannot be read: restore it from a backup";
     user_has_node_on_device(id) "that user already has node {id} on this device: delete it first";
     user_has_nodes(id) "user not empty: node(s) found, for example node {id}";
+    user_is_guest(id)
+        "user {id} is a guest, who cannot have a role, request access or be linked: to give other \
+         groups, run `users invite` again";
     user_name_character_invalid(c, name) "username contains invalid character: {c} in {name:?}";
     user_name_start_invalid(name) "username must start with a letter: {name:?}";
     user_name_taken(name) "user already exists: {name:?}; choose another name";

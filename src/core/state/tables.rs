@@ -113,6 +113,10 @@ tables! {
         at registry.reservations, marks by(mark_reservation);
     0xba creators: v1::CreatorRow, key String = |row| row.entity.clone(),
         at creators.rows, marks nothing, index index_creator;
+    0xbb managed_sections: v1::ManagedSectionRow, key u64 = |row| row.section() as u64, in Map,
+        marks nothing;
+    0xbc serial_owners: v1::SerialOwnerRow, key String = |row| row.number.clone(), in InlineMap,
+        marks nothing;
     0xc0 lock_updates: LockUpdate, key u64 = |row| row.position, marks flag(lock);
     0xc1 pending_lock: v1::PendingLockRow, marks flag(lock);
     0xc2 node_locks: NodeLock, key NodeId = |row| row.node_id,
@@ -146,6 +150,8 @@ tables! {
         marks nothing, entity Stream;
     0xe6 log_cursors: v1::LogCursorRow, key String = |row| row.name.clone(), in InlineMap,
         marks nothing;
+    0xe7 inventories: v1::InventoryRow, key String = |row| row.name.clone(), in Map,
+        marks flag(inventories), index index_inventory, entity Inventory;
     0xe8 sign_ins: v1::SignInRow, key String = |row| row.id.clone(), in Map,
         marks nothing, index index_sign_in;
     0xe9 refresh_tokens: v1::RefreshTokenRow, key UserId = |row| UserId(row.user_id), in InlineMap,

@@ -2,6 +2,8 @@
 
 pub(crate) mod access;
 mod apply;
+mod end_dates;
+pub(crate) mod guests;
 mod imported;
 pub(crate) mod links;
 mod offboarding;
@@ -33,7 +35,7 @@ pub enum UserKey {
     FoldedEmail(String),
     /// `<issuer>/<subject>` at an identity provider.
     Identity(String),
-    /// Domain of the email address, in lower case.
+    /// Domain of the email address, in lower case. Guests are not found by theirs.
     Domain(String),
     /// Group of an identity provider.
     Group(String),
@@ -41,6 +43,10 @@ pub enum UserKey {
     TemporaryGroup(String),
     /// Role in force. Members are not found by their role.
     Role(UserRole),
+    /// Every guest.
+    Guest,
+    /// Every user whose end date is near.
+    EndsSoon,
 }
 
 /// Users of a tailnet. Cloning is cheap.
@@ -52,13 +58,16 @@ pub struct Users {
     by_unique_name: OrdMap<Arc<str>, UserId>,
     /// Users with requests for access, by the time of their next change.
     requesters: OrdSet<(Timestamp, UserId)>,
+    /// Users whose end date has not suspended them yet, by that date.
+    ending: OrdSet<(Timestamp, UserId)>,
 }
 
 impl Users {
     /// Adds, replaces or removes a user, and returns the earlier row.
     pub fn set(&mut self, id: UserId, user: Option<Arc<User>>) -> Option<Arc<User>> {
         let new = user.as_deref().map(keys).unwrap_or_default();
-        let next_change = user.as_deref().and_then(User::next_access_change);
+        let next_change = user.as_deref().and_then(User::next_request_change);
+        let end = user.as_deref().and_then(User::pending_end);
         let earlier = match user {
             Some(user) => self.rows.insert(id, user),
             None => self.rows.remove(&id),
@@ -75,10 +84,14 @@ impl Users {
                 self.update_unique_name(name);
             }
         }
-        if let Some(at) = earlier.as_deref().and_then(User::next_access_change) {
+        if let Some(at) = earlier.as_deref().and_then(User::next_request_change) {
             self.requesters.remove(&(at, id));
         }
         self.requesters.extend(next_change.map(|at| (at, id)));
+        if let Some(at) = earlier.as_deref().and_then(User::pending_end) {
+            self.ending.remove(&(at, id));
+        }
+        self.ending.extend(end.map(|at| (at, id)));
         earlier
     }
 
@@ -183,7 +196,12 @@ fn keys(user: &User) -> BTreeSet<UserKey> {
         given(&user.email).map(UserKey::Name),
         has_capitals.then(|| UserKey::FoldedEmail(user.email.to_ascii_lowercase())),
         given(&user.provider_id).map(UserKey::Identity),
-        email_domain(&user.email).map(UserKey::Domain),
+        if user.is_guest() {
+            Some(UserKey::Guest)
+        } else {
+            email_domain(&user.email).map(UserKey::Domain)
+        },
+        user.announced_end().map(|_| UserKey::EndsSoon),
         role.map(UserKey::Role),
     ];
     let groups = user.groups.iter().cloned().map(UserKey::Group);

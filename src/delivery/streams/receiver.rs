@@ -39,6 +39,12 @@ pub struct InvalidField {
     problem: String,
 }
 
+impl InvalidField {
+    pub(crate) fn new(field: &'static str, problem: impl std::fmt::Display) -> Self {
+        invalid(field, format!("{field}: {problem}"))
+    }
+}
+
 pub(super) fn invalid(field: &'static str, problem: impl Into<String>) -> InvalidField {
     InvalidField { field, problem: problem.into() }
 }

@@ -72,6 +72,11 @@ impl AdminTask {
         }
         let rights = Rights::of_role(user.role);
         let needed = Rights::write(Area::Devices);
+        if user.is_guest() {
+            return Err(
+                Reason::NoRole.because("guests can connect devices, but cannot sign in here")
+            );
+        }
         if !state.may_sign_in(user) {
             let detail = "the account has no administrator role, and the member page is off: ask \
                           an administrator";

@@ -204,6 +204,7 @@ impl Claims {
             role: None,
             scim_provider: Some(config.scim_provider()),
             scim_identity: Some(self.scim_identity()),
+            guest: None,
         }
     }
 
@@ -224,7 +225,7 @@ impl Claims {
         self.oid.as_ref().and(self.preferred_username.as_ref())
     }
 
-    fn trusted_email(&self, config: &ProviderConfig) -> Option<&str> {
+    pub(super) fn trusted_email(&self, config: &ProviderConfig) -> Option<&str> {
         let is_trusted = self.email_verified == Some(true) || !config.email_verified_required;
         self.email.as_deref().filter(|_| is_trusted)
     }

@@ -23,7 +23,7 @@ impl Visit {
         let state = self.sso.cluster.linearizable().await?;
         let (verified, _) = self.open_ticket(&state, ticket)?;
         let config = &self.provider(&verified.provider)?.config;
-        let (page, label) = verified.purpose.pending(&state)?.question(&state);
+        let (page, label) = verified.purpose.pending(&state, self.sso.now())?.question(&state);
         let form = Form::new(format!("{}/oidc/confirm", self.sso.server_url))
             .hidden("ticket", ticket)
             .button("approve", label)
@@ -51,10 +51,10 @@ impl Visit {
         if groups.is_some_and(|now| *now != verified.stored_groups && *now != user.groups) {
             return Err(Reason::Expired.because("the groups changed before the confirmation"));
         }
-        let pending = verified.purpose.pending(&state)?;
+        let pending = verified.purpose.pending(&state, self.sso.now())?;
         let op = Op::FinishSignIn(FinishSignIn {
             id: row_id(ticket),
-            user: Some(verified.claims.sync_user(config)),
+            user: Some(verified.claims.admit(config, &state, verified.purpose.invitation())?),
             decision: pending.approval(cluster, &preview, expiry).await?,
         });
         let done = cluster.propose_audited(op, self.event.clone()).await?;
@@ -65,7 +65,9 @@ impl Visit {
         }
         let is_connected = matches!(verified.purpose, Purpose::Node(_))
             && self.wait_for_device(&state, NodeId(done.id)).await;
-        Ok(pending.last_page(&cluster.state(), done.id, is_connected).into_response())
+        Ok(pending
+            .last_page(&cluster.state(), done.id, is_connected, &self.sso.server_url)
+            .into_response())
     }
 
     /// Returns true if the node opens a new map stream in time. A client that has restarted since it
@@ -88,7 +90,7 @@ impl Visit {
         let op = Op::FinishSignIn(FinishSignIn {
             id: row_id(ticket),
             user: None,
-            decision: verified.purpose.pending(&state)?.rejection(),
+            decision: verified.purpose.pending(&state, self.sso.now())?.rejection(),
         });
         self.sso.cluster.propose(op).await?;
         let provider = self.provider(&verified.provider)?;
@@ -104,7 +106,7 @@ impl Visit {
             Purpose::Admin(AdminTask::Loopback(to)) => {
                 return Ok(to.redirect(Err("cancelled in the browser")));
             }
-            Purpose::Admin(_) => "No access was granted.",
+            Purpose::Admin(_) | Purpose::Invitation(_) => "No access was granted.",
             Purpose::Node(_) | Purpose::Check(_) => {
                 "No access was granted, and the link no longer works."
             }

@@ -163,7 +163,12 @@ impl Preview {
         let ctx = ApplyContext { index: 0, now: Timestamp::default(), level };
         let op = Some(Op::SyncUser(profile.clone()));
         let applied = copy.apply(&ctx, &Command { op });
-        let Some(user) = copy.user_by_provider_id(&profile.provider_id) else {
+        // An account that has a user cannot accept an invitation.
+        let is_refused = applied.as_ref().is_ok_and(|applied| {
+            matches!(applied.outcome.result, Some(outcome::Result::Refusal(_)))
+        });
+        let user = copy.user_by_provider_id(&profile.provider_id);
+        let Some(user) = user.filter(|_| !is_refused || profile.guest.is_none()) else {
             if let Ok(Some(outcome::Result::Refusal(refusal))) =
                 applied.map(|applied| applied.outcome.result)
                 && refusal.code() != RefusalCode::Invalid

@@ -17,6 +17,7 @@ pub(super) enum Reason {
     Malformed,
     OtherBrowser,
     Expired,
+    Invitation,
     Declined,
     InvalidGrant,
     Disabled,
@@ -87,7 +88,7 @@ impl Reason {
     const fn status(self) -> StatusCode {
         match self {
             Self::Malformed => StatusCode::BAD_REQUEST,
-            Self::Expired => StatusCode::GONE,
+            Self::Expired | Self::Invitation => StatusCode::GONE,
             Self::OtherBrowser
             | Self::Declined
             | Self::InvalidGrant
@@ -131,6 +132,7 @@ impl Reason {
                 "This link has expired or was already used",
                 "If your device is still waiting, open its latest link or log in on it again.",
             ),
+            Self::Invitation => ("This invitation no longer works", "See the reason below."),
             Self::Declined => ("The identity provider did not sign you in", RETRY_ADVICE),
             Self::InvalidGrant | Self::InvalidToken => {
                 ("The sign-in could not be verified", RETRY_ADVICE)
@@ -186,6 +188,7 @@ impl Failure {
         if matches!(
             self.reason,
             Reason::Malformed
+                | Reason::Invitation
                 | Reason::NoAuthTime
                 | Reason::NotAllowed
                 | Reason::GroupsOmitted

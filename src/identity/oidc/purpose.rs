@@ -1,6 +1,7 @@
 //! Purposes of a sign-in, with everything in which they differ.
 
 use hydrascale_cluster::Cluster;
+use hydrascale_config::Guests;
 use hydrascale_pages::Page;
 use hydrascale_policy::Owner;
 use hydrascale_proto::state::v1::finish_sign_in::Decision;
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::admin_task::AdminTask;
 use super::context::Preview;
 use super::failure::{Failure, Reason, shorten};
+use super::guests::{invited, is_invitation_secret};
 use super::provider::Provider;
 use super::test_sign_in::TestId;
 
@@ -25,6 +27,8 @@ pub(super) enum Purpose {
     /// Check of an SSH login or of a sign-in to a web client.
     Check(String),
     Admin(AdminTask),
+    /// Invitation of a guest, by its secret.
+    Invitation(String),
 }
 
 impl Purpose {
@@ -34,6 +38,7 @@ impl Purpose {
         match kind {
             "register" => auth_id.map(Self::Node),
             "auth" => auth_id.map(Self::Check),
+            "invite" => is_invitation_secret(id).then(|| Self::Invitation(id.to_owned())),
             _ => AdminTask::of_link(kind, id).map(Self::Admin),
         }
     }
@@ -44,6 +49,7 @@ impl Purpose {
             Self::Admin(task) => task.link(),
             Self::Node(id) => format!("/register/{id}"),
             Self::Check(id) => format!("/auth/{id}"),
+            Self::Invitation(secret) => format!("/invite/{secret}"),
         }
     }
 
@@ -53,6 +59,7 @@ impl Purpose {
             Self::Admin(_) => "admin.sign_in",
             Self::Node(_) => "node.login",
             Self::Check(_) => "ssh.check",
+            Self::Invitation(_) => "user.accept_invitation",
         }
     }
 
@@ -70,13 +77,25 @@ impl Purpose {
     pub(super) const fn test(&self) -> Option<TestId> {
         match self {
             Self::Admin(AdminTask::Test(id)) => Some(*id),
-            Self::Admin(_) | Self::Node(_) | Self::Check(_) => None,
+            Self::Admin(_) | Self::Node(_) | Self::Check(_) | Self::Invitation(_) => None,
         }
     }
 
+    /// Returns the secret if the sign-in accepts an invitation.
+    pub(super) fn invitation(&self) -> Option<&str> {
+        if let Self::Invitation(secret) = self { Some(secret) } else { None }
+    }
+
     /// Returns the request if it still waits for a decision.
-    pub(super) fn pending<'a>(&self, state: &'a State) -> Result<Pending<'a>, Failure> {
+    pub(super) fn pending<'a>(
+        &self,
+        state: &'a State,
+        now: Timestamp,
+    ) -> Result<Pending<'a>, Failure> {
         let pending = match self {
+            Self::Invitation(secret) => {
+                return invited(state, secret, now).map(Pending::Invitation);
+            }
             Self::Admin(task) => {
                 self.test().is_none_or(|id| id.is_open(state)).then_some(Pending::Admin(*task))
             }
@@ -99,6 +118,7 @@ impl Purpose {
 pub(super) enum Pending<'a> {
     Node(&'a PendingLogin),
     Check(&'a SshCheck),
+    Invitation(&'a User),
     Admin(AdminTask),
 }
 
@@ -107,6 +127,7 @@ impl Pending<'_> {
     pub(super) fn target(self, state: &State) -> String {
         match self {
             Self::Admin(task) => task.target().to_owned(),
+            Self::Invitation(guest) => guest.audit_name(),
             Self::Node(login) => {
                 let name = shorten(&login.hostinfo().hostname);
                 format!("device {} {name}", login.machine_key.short())
@@ -124,7 +145,10 @@ impl Pending<'_> {
     /// Returns true if an account of this provider can decide.
     pub(super) fn accepts(self, state: &State, provider: &Provider) -> bool {
         match self {
-            Self::Admin(_) => true,
+            Self::Admin(task) => {
+                matches!(task, AdminTask::Test(_)) || provider.config.guests != Guests::Only
+            }
+            Self::Invitation(_) => provider.config.guests != Guests::Never,
             Self::Node(_) => true,
             Self::Check(check) => owner(state, check).is_some_and(|user| provider.has_user(user)),
         }
@@ -135,7 +159,7 @@ impl Pending<'_> {
     pub(super) fn authorize(self, state: &State, user: &User) -> Result<(), Failure> {
         match self {
             Self::Admin(task) => task.authorize(state, user),
-            Self::Node(_) => Ok(()),
+            Self::Node(_) | Self::Invitation(_) => Ok(()),
             Self::Check(check) if owner(state, check).is_some_and(|owner| owner.id == user.id) => {
                 Ok(())
             }
@@ -147,6 +171,9 @@ impl Pending<'_> {
     pub(super) fn first_page(self) -> Page {
         match self {
             Self::Admin(task) => task.first_page(),
+            Self::Invitation(guest) => Page::new("You are invited")
+                .text("Sign in with the account that has this address.")
+                .fact("Address", &guest.email),
             Self::Node(_) => Page::new("Sign in").text("Sign in to connect your device."),
             Self::Check(_) => {
                 Page::new("Confirm that it is you").text("Sign in again to continue.")
@@ -160,6 +187,9 @@ impl Pending<'_> {
                                you the link, cancel, or they will get your access.";
         match self {
             Self::Admin(task) => task.question(),
+            Self::Invitation(guest) => {
+                (Page::new("Accept this invitation?").fact("Access until", end_of(guest)), "Accept")
+            }
             Self::Node(login) => {
                 let device = login.hostinfo();
                 let page = Page::new("Connect this device?")
@@ -193,7 +223,7 @@ impl Pending<'_> {
         expiry: Option<Timestamp>,
     ) -> Result<Option<Decision>, Failure> {
         Ok(Some(match self {
-            Self::Admin(_) => return Ok(None),
+            Self::Admin(_) | Self::Invitation(_) => return Ok(None),
             Self::Node(login) => {
                 let wanted = login.requested_tags();
                 Decision::ApproveLogin(ApproveLogin {
@@ -214,7 +244,7 @@ impl Pending<'_> {
 
     pub(super) fn rejection(self) -> Option<Decision> {
         Some(match self {
-            Self::Admin(_) => return None,
+            Self::Admin(_) | Self::Invitation(_) => return None,
             Self::Node(login) => {
                 Decision::RejectLogin(RejectLogin { auth_id: login.auth_id.clone() })
             }
@@ -223,8 +253,18 @@ impl Pending<'_> {
     }
 
     /// Returns the page after the approval, whose result is `id`.
-    pub(super) fn last_page(self, state: &State, id: u64, is_connected: bool) -> Page {
+    pub(super) fn last_page(
+        self,
+        state: &State,
+        id: u64,
+        is_connected: bool,
+        server_url: &str,
+    ) -> Page {
         let page = match self {
+            Self::Invitation(guest) => {
+                return Page::new("Invitation accepted").text("Install Tailscale, connect it to this server, and sign in with the same account.")
+.fact("Command", format!("tailscale up --login-server {server_url}")).fact("Access until", end_of(guest));
+            }
             Self::Node(_) if state.node(NodeId(id)).is_some_and(|node| node.awaits_approval) => {
                 Page::new("This device is waiting for approval")
                     .text("It will connect as soon as an administrator approves it.")
@@ -250,10 +290,14 @@ impl Pending<'_> {
                 "Another user already has your name or email address, so you may lack your usual \
                  access. Ask an administrator to run: hydrascale users link",
             ),
-            Self::Node(_) | Self::Check(_) | Self::Admin(_) => page,
+            Self::Node(_) | Self::Check(_) | Self::Admin(_) | Self::Invitation(_) => page,
         };
         page.text("You can close this page.")
     }
+}
+
+fn end_of(guest: &User) -> String {
+    guest.ends_at().map(|at| at.to_string()).unwrap_or_default()
 }
 
 fn name(state: &State, node: NodeId) -> &str {

@@ -182,18 +182,22 @@ impl Refresh<'_> {
         if claims.limit(config) {
             sso.metrics.limit_hit(Limit::Claims);
         }
-        if let Some(problem) = self.keep_groups(&claims).await? {
+        if !self.user.is_guest()
+            && let Some(problem) = self.keep_groups(&claims).await?
+        {
             return Ok(Outcome::Incomplete(problem));
         }
-        if let Err(failure) = claims.check_allowed(config) {
-            if refreshed.ignored_claim.is_some() {
-                // The configuration may be at fault. If many users fail, they get a grace period.
-                return self.refuse(failure).await;
+        let profile = match claims.admit(config, &sso.cluster.state(), None) {
+            Ok(profile) => profile,
+            Err(failure) => {
+                if refreshed.ignored_claim.is_some() {
+                    // The configuration may be at fault. If many users fail, they get a grace period.
+                    return self.refuse(failure).await;
+                }
+                self.deny(&failure).await?;
+                return Ok(Outcome::Checked);
             }
-            self.deny(&failure).await?;
-            return Ok(Outcome::Checked);
-        }
-        let profile = claims.sync_user(config);
+        };
         let is_refused = self.user.is_refused_by_provider();
         if is_refused || Preview::of(sso, &sso.cluster.state(), &profile)?.changes_state {
             let action = if is_refused { "user.restore" } else { "user.refresh" };

@@ -29,6 +29,7 @@ impl Sso {
         let own = Router::new()
             .route("/admin/{id}", get(offer_task))
             .route("/cli/{id}", get(offer_task))
+            .route("/invite/{secret}", get(offer_invitation))
             .route("/cli/device-code", post(cli_tokens::device_code))
             .route("/cli/token", post(cli_tokens::token))
             .route("/oidc/admin", post(continue_task))
@@ -134,6 +135,22 @@ async fn offer_task(mut visit: Visit, uri: Uri) -> Response {
         }
         Err(failure) => visit.refuse(&failure),
     }
+}
+
+async fn offer_invitation(mut visit: Visit, uri: Uri) -> Response {
+    let purpose =
+        uri.path().rsplit('/').next().and_then(|secret| Purpose::of_link("invite", secret));
+    let offered = match purpose {
+        Some(purpose) => visit.offer(&purpose, uri.query() == Some(OTHER_ACCOUNT)).await,
+        None => Err(Reason::Invitation.because("the link is incomplete; copy all of it")),
+    };
+    let closed = || {
+        Reason::Invitation
+            .because("no identity provider admits guests; tell the person who sent it")
+    };
+    offered
+        .and_then(|page| page.ok_or_else(closed))
+        .map_or_else(|failure| visit.refuse(&failure), IntoResponse::into_response)
 }
 
 async fn continue_task(mut visit: Visit, form: Result<Form<AdminForm>, FormRejection>) -> Response {

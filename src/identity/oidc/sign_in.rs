@@ -313,7 +313,9 @@ async fn redeem_within_limits(
         Purpose::Admin(_) => {
             visit.event.source.and_then(|ip| Some(ClientAddress(ip).network()?.to_string()))
         }
-        Purpose::Node(_) | Purpose::Check(_) => Some(attempt.purpose.link()),
+        Purpose::Node(_) | Purpose::Check(_) | Purpose::Invitation(_) => {
+            Some(attempt.purpose.link())
+        }
     };
     let taken = key.map_or(Ok(()), |key| sso.callbacks_by_link.check(key, Instant::now()));
     taken.map_err(|_| busy(Limit::LinkCallbacks))?;

@@ -5,6 +5,7 @@ mod auth_time;
 mod bad_input;
 mod diagnosis;
 mod fields;
+mod guests;
 mod last_page;
 mod logins;
 mod missing;

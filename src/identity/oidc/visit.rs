@@ -91,7 +91,7 @@ impl Visit {
     ) -> Result<Pending<'a>, Failure> {
         self.event.action = purpose.action().to_owned();
         self.link = None;
-        let pending = purpose.pending(state)?;
+        let pending = purpose.pending(state, self.sso.now())?;
         self.event.target = pending.target(state);
         self.link = Some(purpose.link());
         if let Purpose::Admin(AdminTask::Loopback(to)) = purpose {
@@ -121,8 +121,8 @@ impl Visit {
                  reload the replica"
             )));
         }
-        verified.claims.check_allowed(config)?;
-        let preview = Preview::of(&self.sso, state, &verified.claims.sync_user(config))?;
+        let profile = verified.claims.admit(config, state, verified.purpose.invitation())?;
+        let preview = Preview::of(&self.sso, state, &profile)?;
         let user = &preview.user;
         let stored = state.user_by_provider_id(&user.provider_id);
         self.is_member = stored.is_some();

@@ -418,6 +418,7 @@ fn compute_delta(
     state = state.without_expired_access(now).map_or(state, Arc::new);
     let users = state.indexed_users().changed_since(before.state.indexed_users());
     change.users.extend(users);
+    state.compare_suspensions(&before.state, &mut change);
     let is_local = reset || index == before.index || has_expired_access(&before, now);
     let (mut after, change) = match reset {
         true => (NetmapInput::of(index, state), change),
@@ -428,7 +429,7 @@ fn compute_delta(
     SharedDelta::new(delta)
 }
 
-/// Returns true if an input has a request for access whose time has passed.
+/// Returns true if an input has a request for access or an end date whose time has passed.
 fn has_expired_access(input: &NetmapInput, now: Timestamp) -> bool {
     input.state.next_access_change().is_some_and(|at| at <= now)
 }

@@ -12,25 +12,27 @@ use hydrascale_types::tailcfg::{
 };
 use hydrascale_types::{NodeId, Release, Timestamp};
 
-use super::account_notice::{AccountNotice, LOGIN_HINT};
+use super::account_notice::{AccountNotice, LOGIN_HINT, ending_guests};
 use super::service_state::DISPLAY_MESSAGES_CAPVER;
 
 /// Ids of the messages in `tailcfg.MapResponse.DisplayMessages`, in the order of
 /// [`Notices::messages`].
-const IDS: [&str; 6] = [
+const IDS: [&str; 8] = [
     "hydrascale-account",
     "hydrascale-client-version",
     "hydrascale-key-expiry",
     "hydrascale-shields-up",
     "hydrascale-funnel",
     "hydrascale-tags",
+    "hydrascale-posture",
+    "hydrascale-guests",
 ];
 const DOWNLOAD_URL: &str = "https://tailscale.com/download";
 /// A key has the warning for at most this part of `node.expiry`, so that a login clears it.
 const WARNED_PART_OF_LIFE: u32 = 4;
 
 /// Messages that are due for a client, or that it shows.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Notices {
     account: Option<AccountNotice>,
     version: Option<VersionNotice>,
@@ -40,6 +42,10 @@ pub(super) struct Notices {
     shielded_role: Option<&'static str>,
     funnel: Option<FunnelProblem>,
     lacks_advertised_tag: bool,
+    /// Messages of the postures that the node fails, and whether they ask for a notification.
+    posture: Option<(Box<str>, bool)>,
+    /// Guests of the node's user whose access ends soon.
+    ending_guests: Option<Box<str>>,
 }
 
 /// Release to which a client should be updated.
@@ -70,9 +76,10 @@ impl Notices {
         let warning = settings.expiry_warning.min(longest.unwrap_or(Duration::MAX));
         // The message about the account already asks for a login, and clients report an expired key.
         let valid = state.node(node).filter(|stored| !stored.is_expired(state.effective_now(now)));
-        let expiry = valid
-            .and_then(|stored| stored.expires_at)
-            .filter(|_| account.is_none() && !warning.is_zero());
+        let expiry = valid.and_then(|stored| stored.expires_at).filter(|_| {
+            account.is_none_or(|notice| matches!(notice, AccountNotice::EndsAt(_)))
+                && !warning.is_zero()
+        });
         let wait = expiry
             .map(|at| at.saturating_since(now).saturating_sub(warning))
             .filter(|wait| !wait.is_zero());
@@ -85,13 +92,15 @@ impl Notices {
             funnel: (input.funnel_problem(node))
                 .filter(|problem| *problem != FunnelProblem::NoAccess),
             lacks_advertised_tag: valid.is_some_and(|stored| lacks_advertised_tag(stored)),
+            posture: valid.and_then(|_| posture_notice(input, node)),
+            ending_guests: valid.and_then(|stored| ending_guests(state, stored.user_id?)),
         };
         (notices, wait.map(|wait| now.saturating_add(wait)))
     }
 
     /// Adds these messages, and the removal of the other `shown` ones, to a message that already has
     /// the service state.
-    pub(super) fn announce(self, shown: Self, message: &mut MapResponse, capver: u16) {
+    pub(super) fn announce(&self, shown: &Self, message: &mut MapResponse, capver: u16) {
         let both = self.messages().into_iter().zip(shown.messages());
         for (id, (due, shown)) in IDS.into_iter().zip(both) {
             if capver < DISPLAY_MESSAGES_CAPVER {
@@ -103,7 +112,7 @@ impl Notices {
         }
     }
 
-    fn messages(self) -> [Option<DisplayMessage>; 6] {
+    fn messages(&self) -> [Option<DisplayMessage>; 8] {
         [
             self.account.map(AccountNotice::message),
             self.version.map(VersionNotice::message),
@@ -138,8 +147,27 @@ impl Notices {
                     .to_owned(),
                 ..DisplayMessage::default()
             }),
+            self.posture.as_ref().map(|(text, notifies)| DisplayMessage {
+                title: "This device does not meet a requirement".to_owned(),
+                text: text.to_string(),
+                severity: if *notifies { Severity::High } else { Severity::default() },
+                ..DisplayMessage::default()
+            }),
+            self.ending_guests.as_ref().map(|guests| DisplayMessage {
+                title: "Access of your guests ends soon".to_owned(),
+                text: format!("{guests}. To extend it, run hydrascale users set-end."),
+                ..DisplayMessage::default()
+            }),
         ]
     }
+}
+
+fn posture_notice(input: &NetmapInput, node: NodeId) -> Option<(Box<str>, bool)> {
+    let alerts = input.engine.posture_alerts(node);
+    let mut messages = Vec::from_iter(alerts.iter().map(|alert| alert.message.as_str()));
+    messages.dedup();
+    (!alerts.is_empty())
+        .then(|| (messages.join(" ").into(), alerts.iter().any(|alert| alert.notifies)))
 }
 
 /// Only a login applies advertised tags, and `tailscale up` on a logged-in node starts none.

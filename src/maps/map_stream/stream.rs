@@ -345,8 +345,8 @@ impl MapStream {
         if showed || self.is_duplicated {
             duplicates::announce(self.is_duplicated, message, self.request.capver);
         }
-        let shown = std::mem::replace(&mut self.shown_notices, self.notices);
-        self.notices.announce(shown, message, self.request.capver);
+        let shown = std::mem::replace(&mut self.shown_notices, self.notices.clone());
+        self.notices.announce(&shown, message, self.request.capver);
         // Client 1.80 shows only the last entry of the list.
         if let Some(health) = message.health.as_mut().filter(|health| health.len() > 1) {
             *health = vec![health.join(" ")];

@@ -11,7 +11,7 @@ use crate::routes::SERVED;
 use crate::tentative::only_proposes;
 
 /// Writes that depend on the whole state, so that any concurrent write costs them a second round.
-const OF_WHOLE_STATE: [&str; 20] = [
+const OF_WHOLE_STATE: [&str; 21] = [
     "/access/review",
     "/access/review/{id}",
     "/access/review/{id}/decide",
@@ -27,6 +27,7 @@ const OF_WHOLE_STATE: [&str; 20] = [
     "/oidc/grace/end",
     "/oidc/grace/lift",
     "/node/backfillips",
+    "/posture/inventory/{name}/sync",
     "/cluster/time",
     "/cluster/replica/{id}/drain",
     "/cluster/replica/{id}/undrain",

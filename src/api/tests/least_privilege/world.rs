@@ -49,7 +49,9 @@ impl World {
         let first = tailnet().await;
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let receiver = format!("http://{}", listener.local_addr().unwrap());
-        tokio::spawn(axum::serve(listener, Router::new().fallback("")).into_future());
+        tokio::spawn(
+            axum::serve(listener, Router::new().fallback(r#"{"hosts": []}"#)).into_future(),
+        );
         let mut world = Self {
             cluster: first.cluster.clone(),
             router: first.router(Access::ApiKey),
@@ -220,6 +222,9 @@ async fn tailnet() -> TestTailnet {
     tailnet.node("ann", "laptop", &[]).await;
     tailnet.node("bob", "builder", &["tag:ci"]).await;
     tailnet.node("carol", "phone", &[]).await;
+    tailnet.propose(op::change_setting("posture.collect_serial_numbers", Some(1))).await;
+    let numbers = vec!["PF3X9".to_owned()];
+    tailnet.propose(pb::ReportSerialNumbers { node_id: 2, numbers, is_disabled: false }).await;
     tailnet.control.advance(Duration::from_hours(48));
     for name in ["dave", "erin", "gone"] {
         tailnet.propose(op::create_user(name)).await;

@@ -46,7 +46,7 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<RequestableGroups>
     Ok(RequestableGroups { groups: groups.collect() })
 }
 
-async fn put(call: Call, [name]: Path<1>, body: GroupDeclaration) -> ApiResult<Empty> {
+pub(crate) async fn put(call: Call, [name]: Path<1>, body: GroupDeclaration) -> ApiResult<Empty> {
     let permissions = permissions(&call, &call.state_for([Part::USERS])).await?;
     if let Some(obstacle) = permissions.obstacle_to_requests(&name) {
         return Err(ApiError::bad_request(obstacle).at("path.name"));
@@ -69,7 +69,7 @@ async fn put(call: Call, [name]: Path<1>, body: GroupDeclaration) -> ApiResult<E
     Ok(Empty {})
 }
 
-async fn delete(call: Call, [name]: Path<1>, _: NoBody) -> ApiResult<Empty> {
+pub(crate) async fn delete(call: Call, [name]: Path<1>, _: NoBody) -> ApiResult<Empty> {
     call.propose(DeleteRequestableGroup { name }).await?;
     Ok(Empty {})
 }

@@ -55,7 +55,11 @@ fn show(state: &State, policy: &ParsedPolicy, profile: &DnsProfile) -> ProfileJs
     }
 }
 
-async fn set(call: Call, [target]: Path<1>, body: ProfileRequest) -> ApiResult<ProfileResponse> {
+pub(crate) async fn set(
+    call: Call,
+    [target]: Path<1>,
+    body: ProfileRequest,
+) -> ApiResult<ProfileResponse> {
     let profile = parse(target, body)?;
     let op = PutDnsProfile { profile: Some(profile.clone()) };
     call.propose(op).await?;
@@ -95,7 +99,7 @@ fn target_problem(target: &str) -> Option<String> {
     })
 }
 
-async fn delete(call: Call, [target]: Path<1>, _: NoBody) -> ApiResult<Empty> {
+pub(crate) async fn delete(call: Call, [target]: Path<1>, _: NoBody) -> ApiResult<Empty> {
     call.propose(DeleteDnsProfile { target }).await?;
     Ok(Empty {})
 }

@@ -135,6 +135,11 @@ fn settings_to_test(call: &Call, mut settings: Value, config: &ProviderConfig) -
     }
     // The previous release turns a provider with these values off.
     if call.status().feature_level < Some(FEATURE_LEVELS.max) {
+        if settings.get("guests").is_some() {
+            return Err(ApiError::bad_request(
+                "guests need a finished upgrade: run `cluster upgrade finalize`",
+            ));
+        }
         if config.is_refresh_optional || settings.get("refresh_token_lifetime").is_some() {
             return Err(ApiError::bad_request(
                 "refresh_interval: auto and refresh_token_lifetime need a finished upgrade: run \

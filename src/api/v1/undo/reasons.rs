@@ -41,6 +41,25 @@ pub(super) fn of_logins(state: &State, changes: &[&JournalRow]) -> Option<KeptCh
     })
 }
 
+/// Names what an `apply` has changed beside the things that an undo reverts.
+pub(super) fn of_applied_file(record: &AuditRow) -> Vec<KeptChange> {
+    let is_kept = |object: &&String| {
+        ["federated identity ", "inventory ", "log stream ", "webhook "]
+            .iter()
+            .any(|kind| object.starts_with(kind))
+    };
+    let changes = record
+        .changes
+        .iter()
+        .filter(|_| record.entry.as_ref().is_some_and(|entry| entry.action == "config.apply"));
+    let objects =
+        std::collections::BTreeSet::from_iter(changes.map(|change| &change.object).filter(is_kept));
+    let kept = |object: &String| {
+        KeptChange { subject: object.clone(), reason: "an undo does not change what has a secret or gives tokens: apply the earlier file with --prune".to_owned() }
+    };
+    objects.into_iter().map(kept).collect()
+}
+
 /// Describes a record for which the journal has no change.
 pub(super) fn of_record(state: &State, record: &AuditRow) -> Option<KeptChange> {
     let entry = record.entry.as_ref()?;
@@ -83,6 +102,9 @@ fn reason(state: &State, entry: &AuditEntry) -> &'static str {
         ("user", "suspend" | "restore") => {
             "an undo does not change a suspension: suspend or restore the user yourself"
         }
+        ("user", "invite" | "set_end") => {
+            "an undo does not change an invitation or an end date: run `users set-end`"
+        }
         ("user", "offboard") => "off-boarding is permanent",
         ("node", "delete_stolen") => "a stolen node stays deleted",
         ("node", "expire" | "logout") => {
@@ -101,7 +123,7 @@ fn reason(state: &State, entry: &AuditEntry) -> &'static str {
             "it is already undone, or it only reverted this actor's own changes"
         }
         (
-            "node" | "user" | "policy" | "dns" | "service" | "settings" | "access_group"
+            "config" | "node" | "user" | "policy" | "dns" | "service" | "settings" | "access_group"
             | "device_approval",
             _,
         ) => "it is already undone, is too old, or changed nothing that an undo reverts",

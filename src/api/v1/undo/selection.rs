@@ -34,11 +34,12 @@ impl Selection {
         let target = format!("record {id}");
         let is_repeated = undo_targets(state, caller).any(|earlier| earlier == target);
         let mut permanent = Vec::from_iter(reasons::of_logins(state, &changes));
-        if changes.is_empty() && !is_repeated {
+        let record =
+            state.audit_log().after(id.saturating_sub(1)).next().filter(|row| row.id == id);
+        permanent.extend(record.into_iter().flat_map(reasons::of_applied_file));
+        if changes.is_empty() && !is_repeated && permanent.is_empty() {
             let unknown =
                 || ApiError::not_found(format!("there is no audit record {id}: see `audit list`"));
-            let record =
-                state.audit_log().after(id.saturating_sub(1)).next().filter(|row| row.id == id);
             permanent
                 .push(record.and_then(|row| reasons::of_record(state, row)).ok_or_else(unknown)?);
         }
@@ -68,7 +69,12 @@ impl Selection {
             .filter(|change| activity.includes(change.at_ms, &change.actor))
             .filter(|change| change.corrects_from_ms.is_none_or(|from| from < since.unix_ms()))
             .collect();
-        let records = uncovered_records(state, &activity, &changes);
+        let mut records = uncovered_records(state, &activity, &changes);
+        let covered = BTreeSet::from_iter(changes.iter().flat_map(|change| &change.records));
+        let covered = covered.into_iter().filter_map(|id| {
+            state.audit_log().after(id.saturating_sub(1)).next().filter(|row| row.id == *id)
+        });
+        records.extend(covered.flat_map(reasons::of_applied_file));
         let deleted: Vec<Node> = state
             .deleted_nodes()
             .map(|deleted| deleted.row)

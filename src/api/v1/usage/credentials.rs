@@ -3,7 +3,9 @@
 use hydrascale_api_types::NoBody;
 use hydrascale_api_types::cluster::JoinTokens;
 use hydrascale_api_types::usage::{CredentialJson, CredentialList, Usage};
-use hydrascale_proto::state::v1::{LogStreamRow, OauthClientRow, StreamRecords, WebhookRow};
+use hydrascale_proto::state::v1::{
+    InventoryRow, LogStreamRow, OauthClientRow, StreamRecords, WebhookRow,
+};
 use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::{ApiKey, Entity, PreAuthKey, State, is_owner_scope};
 use hydrascale_types::{Timestamp, UserId};
@@ -59,11 +61,15 @@ impl View<'_> {
             state.webhooks().iter().filter(|webhook| is_listed(Entity::Webhook(webhook.id)));
         let streams =
             state.log_streams().filter(|stream| is_listed(Entity::Stream(stream.name.clone())));
+        let providers = state.inventories().filter(|row| {
+            !row.encrypted_source.is_empty() && is_listed(Entity::Inventory(row.name.clone()))
+        });
         (api_keys.map(|key| self.api_key(key)))
             .chain(auth_keys.map(|key| self.auth_key(key)))
             .chain(clients.map(|client| self.client(client)))
             .chain(webhooks.map(|webhook| self.webhook(webhook)))
             .chain(streams.map(|stream| self.log_stream(stream)))
+            .chain(providers.map(|row| self.posture_provider(row)))
             .collect()
     }
 
@@ -180,6 +186,27 @@ impl View<'_> {
                 created_at: Some(Timestamp::from_unix_ms(stream.created_at_ms)),
                 last_used: None,
                 unknown_before: Some(self.now),
+            },
+            expiration: None,
+        }
+    }
+
+    fn posture_provider(&self, row: &InventoryRow) -> CredentialJson {
+        let entity = Entity::Inventory(row.name.clone());
+        CredentialJson {
+            id: entity.to_string(),
+            kind: "inventory".to_owned(),
+            description: row.summary.clone(),
+            owner: self.owner(&entity, None),
+            rights: unless_stopped(
+                format!("set the posture attributes of {}", row.name),
+                self.state.exceeds_holder(&entity),
+            ),
+            usage: Usage {
+                created_at: Some(Timestamp::from_unix_ms(row.created_at_ms)),
+                last_used: (row.synced_at_ms > 0)
+                    .then(|| Timestamp::from_unix_ms(row.synced_at_ms)),
+                unknown_before: None,
             },
             expiration: None,
         }

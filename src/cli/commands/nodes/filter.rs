@@ -40,6 +40,9 @@ pub(super) struct Filter {
     /// Only nodes with this operating system, such as linux, macOS or windows
     #[arg(long)]
     os: Option<String>,
+    /// Only nodes with a serial number that contains this text
+    #[arg(long, value_name = "TEXT")]
+    serial: Option<String>,
     /// Only nodes not seen for this long or since this date, such as 30d or 2027-01-31
     #[arg(long, value_name = "TIME", value_parser = time::parse_age)]
     not_seen: Option<Duration>,
@@ -101,6 +104,11 @@ impl Filter {
             tags.any(|tag| tag == wanted || tag.strip_prefix("tag:") == Some(wanted))
         };
         let has_os = |os: &String| device.is_some_and(|device| device.os.eq_ignore_ascii_case(os));
+        let has_serial = |text: &String| {
+            node.serial_numbers
+                .iter()
+                .any(|number| number.to_uppercase().contains(&text.trim().to_uppercase()))
+        };
         let absence = match (node.online, node.last_seen) {
             (true, _) => Duration::ZERO,
             (false, Some(at)) => clock::now().saturating_since(at),
@@ -116,6 +124,7 @@ impl Filter {
             && self.states.iter().all(|state| state.is_of(node))
             && (!self.outdated || node.recommended_version.is_some())
             && self.os.as_ref().is_none_or(has_os)
+            && self.serial.as_ref().is_none_or(has_serial)
             && self.not_seen.is_none_or(|least| absence >= least)
             && self.seen.is_none_or(|most| absence <= most)
     }

@@ -100,6 +100,7 @@ fn general(details: &Details) -> Section {
     section.add("Addresses", &node.ip_addresses);
     section.add("DNS name", device.map(|device| &device.name));
     section.add("Host name", [&node.name]);
+    section.add("Serial numbers", &node.serial_numbers);
     section.add("Last seen", (!node.online).then(|| time::shown(node.last_seen)));
     let connection = details.connection.iter();
     section.add(

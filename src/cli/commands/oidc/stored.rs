@@ -37,6 +37,9 @@ pub struct SetArgs {
     /// Allow every account of the provider
     #[arg(long, conflicts_with_all = ["allowed_domain", "allowed_user", "allowed_group"])]
     allow_all: bool,
+    /// Whether invited guests can log in: never, also (beside members) or only [default: never]
+    #[arg(long, value_name = "WHEN", value_parser = ["never", "also", "only"], hide_possible_values = true)]
+    guests: Option<String>,
     /// Check each user at the provider at this interval, such as 15m, or 0 [default: auto]
     #[arg(long, value_name = "DURATION")]
     refresh_interval: Option<String>,
@@ -62,6 +65,7 @@ impl SetArgs {
         for (key, flag) in [
             ("issuer", &self.issuer),
             ("client_id", &self.client_id),
+            ("guests", &self.guests),
             ("refresh_interval", &self.refresh_interval),
         ] {
             if let Some(value) = flag {
@@ -79,7 +83,8 @@ impl SetArgs {
         }
         ensure!(
             !settings["issuer"].is_null() && !settings["client_id"].is_null(),
-            "create a client at the provider, and name it with --issuer and --client-id"
+            "no provider is stored: create a client at one, and name it with --issuer and --client-id; \
+             change a provider of the configuration file in that file"
         );
         Ok(settings)
     }

@@ -76,6 +76,14 @@ pub(super) async fn run(
         table.optional_column("Groups", &users, |user| user.groups.join("\n"));
     }
     table.optional_column("Last active", &users, |user| or_empty(last_active.get(&user.id)));
+    table.optional_column("Guest", &users, |user| {
+        or_empty(
+            user.guest
+                .as_ref()
+                .map(|guest| if guest.invited_until.is_some() { "invited" } else { "yes" }),
+        )
+    });
+    table.optional_column("Access until", &users, |user| or_empty(user.ends_at.map(time::shown)));
     table.optional_column("Suspended by", &users, |user| user.suspended_by.join("\n"));
     table.optional_column("Reason", &users, |user| or_empty(user.suspension_reason.as_ref()));
     context.out.list(&table, &users)

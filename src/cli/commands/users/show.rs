@@ -14,10 +14,22 @@ pub(super) async fn run(user: &UserJson, context: &mut Context<'_, '_>) -> anyho
     section.add("Display name", [&user.display_name]);
     section.add("Email", [&user.email]);
     section.add("ID", [user.id]);
-    section.add("Role", [user.role.as_deref().unwrap_or("member")]);
+    section.add(
+        "Role",
+        [user
+            .role
+            .as_deref()
+            .unwrap_or_else(|| if user.guest.is_some() { "guest" } else { "member" })],
+    );
     section.add("Status", [if user.suspended_by.is_empty() { "active" } else { "suspended" }]);
     section.add("Suspended by", &user.suspended_by);
     section.add("Reason", &user.suspension_reason);
+    section.add("Access until", user.ends_at.map(time::shown));
+    section.add("Invited by", user.guest.iter().map(|guest| &guest.inviter));
+    section.add(
+        "Link valid until",
+        user.guest.as_ref().and_then(|guest| guest.invited_until).map(time::shown),
+    );
     section.add("Provider account", [&user.provider_id]);
     section.add("Pending link to", [&user.awaited_issuer]);
     section.add("Created", [time::shown(user.created_at)]);

@@ -35,12 +35,36 @@ const DOUBTFUL_REFRESH_INTERVAL: Duration = Duration::from_mins(15);
 /// Accounts that can log in through a provider.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Audience {
-    /// Those that pass a list, or that SCIM has provisioned.
+    /// Those that pass a list, that SCIM has provisioned, or that were invited.
     Listed,
     /// All accounts of a provider that an organisation runs.
     AllAccounts,
     /// Anyone, because anyone can create an account. This is never accepted.
     Anyone,
+}
+
+/// Whether invited guests can log in through a provider.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Guests {
+    /// They cannot.
+    #[default]
+    Never,
+    /// They can, beside the accounts that pass the lists.
+    Also,
+    /// Nobody else can.
+    Only,
+}
+
+impl Guests {
+    pub(super) fn parse(text: &str) -> Result<Self, &'static str> {
+        match text {
+            "never" => Ok(Self::Never),
+            "also" => Ok(Self::Also),
+            "only" => Ok(Self::Only),
+            _ => Err("must be never, also or only"),
+        }
+    }
 }
 
 /// Tailnets in which a provider refuses all logins, because its keys have a mistake.
@@ -68,7 +92,10 @@ impl ProviderConfig {
     pub fn audience(&self) -> Audience {
         let is_provisioned = self.scim.as_ref().is_some_and(|scim| scim.required);
         let issuer = self.issuer.replacen(":443", "", 1);
-        if is_provisioned || self.lists().iter().any(|list| !list.is_empty()) {
+        if is_provisioned
+            || self.guests == Guests::Only
+            || self.lists().iter().any(|list| !list.is_empty())
+        {
             Audience::Listed
         } else if PUBLIC_ISSUERS.iter().any(|public| public.eq_ignore_ascii_case(&issuer)) {
             Audience::Anyone

@@ -93,6 +93,7 @@ const columnsOf = (history: AccessHistory) => ({
     allowed(access),
     ' ',
     access.access === 'temporary' && <Badge tone="warn">Temporary</Badge>,
+    access.access === 'guest' && <Badge tone="warn">Guest</Badge>,
   ],
   Timeline: { key: (row: Row) => Date.parse(row.start), cell: (row: Row) => <Bar row={row} history={history} /> },
 });

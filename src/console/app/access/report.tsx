@@ -33,6 +33,15 @@ const names = (items: string[]) =>
 
 function terms({ access, approvers, until }: Row) {
   if (access === 'permanent') return 'Permanent';
+  if (access === 'guest')
+    return [
+      <Badge tone="warn">Guest</Badge>,
+      until && (
+        <small>
+          ends <Time at={until} />
+        </small>
+      ),
+    ];
   if (!until) return [<Badge>On request</Badge>, approvers.length > 0 && <small>approvers: {list(approvers)}</small>];
   return [
     <Badge tone="warn">Temporary</Badge>,

@@ -13,6 +13,7 @@ import { editRoutes } from './actions';
 import { isExitRoute } from './filter';
 import { MachineLink, Owner, System } from './labels';
 import { type Offer, ROLE_TONES, offersOf, primaryOf, routeName } from './routes';
+import { SerialNumbers } from './serial_numbers';
 
 type Props = { machine: Machine };
 
@@ -39,6 +40,7 @@ export function General({ machine }: Props) {
     Addresses: lines(machine.ipAddresses),
     'DNS name': device && <Copyable text={device.name} />,
     'Host name': machine.name,
+    'Serial number': device?.postureIdentity && <SerialNumbers machine={machine} />,
     Replica: !connection ? (
       device && 'None'
     ) : (

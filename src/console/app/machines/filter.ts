@@ -19,6 +19,8 @@ export const ownerOf = (machine: Machine) => (machine.tags.length > 0 ? null : m
 /** Returns the reason for which the user of a machine is suspended. */
 export const suspensionOf = (machine: Machine) => ownerOf(machine)?.suspensionReason;
 
+export const serialNumbersOf = ({ device }: Machine) => device?.postureIdentity?.serialNumbers ?? [];
+
 export const waitingRoutes = (machine: Machine) =>
   machine.availableRoutes.filter((route) => !machine.approvedRoutes.includes(route));
 
@@ -122,7 +124,9 @@ function searchText(machine: Machine) {
       device?.os,
       device?.clientVersion,
     ];
-    text = [...names, ...machine.tags, ...machine.ipAddresses, ...machine.availableRoutes].join(' ').toLowerCase();
+    text = [...names, ...machine.tags, ...machine.ipAddresses, ...machine.availableRoutes, ...serialNumbersOf(machine)]
+      .join(' ')
+      .toLowerCase();
     searchTexts.set(machine, text);
   }
   return text;

@@ -87,6 +87,7 @@ export function Labels({ machine }: { machine: Machine }) {
       {machine.awaitsApproval && <Badge tone="warn">Needs approval</Badge>}
       {ownerOf(machine)?.mustLogInBy && <Badge tone="warn">User must log in</Badge>}
       {expiresSoon(machine) && <Badge tone="warn">Expires in {duration(Date.parse(expiry!) - now())}</Badge>}
+      {ownerOf(machine)?.guest && <Badge>Guest</Badge>}
       {machine.multipleConnections && <Badge tone="warn">Duplicate</Badge>}
       {waitingRoutes(machine).length > 0 && <Badge tone="warn">Routes to approve</Badge>}
       {active.some((route) => !isExitRoute(route)) && <Badge>Subnet router</Badge>}

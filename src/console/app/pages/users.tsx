@@ -11,6 +11,7 @@ import { Button, Empty, Loaded, Page, Search } from '../ui';
 import { DELETED, DeletedLink, DeletedUsers } from '../undo/deleted';
 import { createUser } from '../users/create';
 import { UserPage } from '../users/details';
+import { inviteGuest } from '../users/guests';
 import { inviteWithSso } from '../users/invite';
 import { type Person, readPeople } from '../users/list';
 import { userName } from '../users/name';
@@ -69,6 +70,7 @@ function List() {
       Invite
     </DialogButton>
   );
+  const guest = server.hasSso && can('users') && <DialogButton dialog={() => inviteGuest()}>Add guest</DialogButton>;
   const show = (all: Person[]) =>
     all.length === 0 ? (
       <Empty icon={People} title="No users yet">
@@ -94,7 +96,7 @@ function List() {
       </>
     );
   return (
-    <Page title="Users" summary={summary ?? '\u00a0'} actions={[<DeletedLink kind="user" />, invite, create]}>
+    <Page title="Users" summary={summary ?? '\u00a0'} actions={[<DeletedLink kind="user" />, invite, guest, create]}>
       <Loaded from={people} show={show} />
     </Page>
   );

@@ -18,6 +18,6 @@ export const isUndoable = ({ action, actor, chain, result, target, time }: Audit
   result === 'done' &&
   chain.startsWith('changes') &&
   !actor.startsWith('scim:') &&
-  !(action === 'review.apply' && target.includes(', revoke the temporary access of ')) &&
+  !(action === 'review.apply' && /, (revoke the temporary|end the guest) access of /.test(target)) &&
   now - Date.parse(time) < UNDO_PERIOD_MS &&
   UNDOABLE_ACTIONS.some((pattern) => pattern.test(action));

@@ -1,6 +1,17 @@
 // Changes of users.
 
-import { Ban, Link, Mail, Pencil, RotateCcw, ShieldCheck, Trash2, Unlink, UserMinus } from 'lucide-preact';
+import {
+  Ban,
+  CalendarClock,
+  Link,
+  Mail,
+  Pencil,
+  RotateCcw,
+  ShieldCheck,
+  Trash2,
+  Unlink,
+  UserMinus,
+} from 'lucide-preact';
 import { ApiError, call, path } from '../api';
 import { confirmLockouts, lockoutsOf } from '../dry_run';
 import { type Values, dialogItem, showWarnings } from '../form';
@@ -12,6 +23,7 @@ import { useRedraw } from '../redraw';
 import { route } from '../route';
 import { count } from '../text';
 import type { Machine, User } from '../types';
+import { inviteGuest, setEndDate } from './guests';
 import { invite } from './invite';
 import { canLink, cancelLink, linkAccount } from './link';
 import type { Person } from './list';
@@ -31,13 +43,16 @@ const ROLES = {
 const canGrant = (role: string) => live.session?.grantableRoles.includes(role);
 
 export function userActions(user: Person) {
-  const invitation = can('auth_keys') && !user.suspendedBy && dialogItem('Invite', () => invite(user), { icon: Mail });
+  const invitation = user.guest
+    ? can('users') && dialogItem('Invite again', () => inviteGuest(user), { icon: Mail })
+    : can('auth_keys') && !user.suspendedBy && dialogItem('Invite', () => invite(user), { icon: Mail });
   if (!canGrant(user.role ?? 'member')) return [invitation];
   return [
     invitation,
-    !user.provider && !user.nameIsLocked && dialogItem('Rename', () => rename(user), { icon: Pencil }),
-    !user.roleIsManaged && dialogItem('Set role', () => setRole(user), { icon: ShieldCheck }),
-    canLink() && dialogItem('Link account', () => linkAccount(user), { icon: Link }),
+    !user.guest && !user.provider && !user.nameIsLocked && dialogItem('Rename', () => rename(user), { icon: Pencil }),
+    !user.guest && !user.roleIsManaged && dialogItem('Set role', () => setRole(user), { icon: ShieldCheck }),
+    dialogItem('Set end date', () => setEndDate(user), { icon: CalendarClock }),
+    !user.guest && canLink() && dialogItem('Link account', () => linkAccount(user), { icon: Link }),
     can('all') && !!user.awaitedIssuer && dialogItem('Cancel pending link', () => cancelLink(user), { icon: Unlink }),
     user.suspendedBy?.includes('admin')
       ? dialogItem('Restore', () => restore(user), { icon: RotateCcw })
@@ -100,7 +115,7 @@ const restore = (user: User) => ({
   content: (
     <p>
       {user.suspendedBy!.length > 1
-        ? 'The identity provider has also suspended this user. That suspension remains in effect.'
+        ? `${user.suspendedBy!.includes('end-date') ? 'The end date' : 'The identity provider'} has also suspended this user. That suspension remains in effect.`
         : "This user's nodes and keys will work again."}
     </p>
   ),

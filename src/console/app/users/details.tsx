@@ -61,6 +61,8 @@ function Profile({ user }: { user: Person }) {
   const access = {
     State: <UserState user={user} />,
     Role: roleOf(user),
+    'Invited by': user.guest?.inviter,
+    'End date': user.endsAt && <Time at={user.endsAt} />,
     Groups: user.allGroups.length > 0 ? groupChips(user.allGroups) : can('policy_file:read') && 'None',
     Activity: can('logs:configuration:read') && (
       <a href={link('audit', { actor: `user:${user.id}` })}>Changes made by this user</a>

@@ -13,9 +13,15 @@ import './users.css';
 /** Number of groups that a row shows. */
 const GROUPS_MAX = 2;
 
-export const roleOf = (user: User) => user.role ?? 'member';
+export const roleOf = (user: User) => (user.guest ? 'guest' : (user.role ?? 'member'));
 export const sourceOf = (user: User) =>
-  user.awaitedIssuer ? 'Link pending' : user.providerId ? 'Single sign-on' : 'Local';
+  user.guest?.invitedUntil
+    ? 'Invitation'
+    : user.awaitedIssuer
+      ? 'Link pending'
+      : user.providerId
+        ? 'Single sign-on'
+        : 'Local';
 export const stateOf = (user: User) => (user.suspendedBy ? 'Suspended' : user.mustLogInBy ? 'Must log in' : 'Active');
 
 export const UserState = ({ user }: { user: User }) => (

@@ -91,6 +91,8 @@ impl Delta {
         change.signatures
             || change.derp_map
             || change.duplicates
+            || change.policy
+                && [&self.before, &self.after].iter().any(|input| input.engine.has_posture_alerts())
             || self.changes_lockout
             || self.has_new_lock_head()
             || changes_dns_settings(&self.before, &self.after, change)
@@ -154,11 +156,22 @@ impl Delta {
     fn changed_accounts(&self) -> BTreeSet<UserId> {
         let account = |state: &State, id: UserId| {
             let user = state.user(id).filter(|_| !state.is_closed())?;
-            Some((user.suspension_reason(), user.is_signed_out(), user.must_log_in_by()))
+            Some((
+                user.suspension_reason(),
+                user.is_signed_out(),
+                user.must_log_in_by(),
+                user.announced_end(),
+            ))
         };
         let (before, after) = (&self.before.state, &self.after.state);
         let users = self.change.users.iter().copied();
-        users.filter(|id| account(before, *id) != account(after, *id)).collect()
+        // Groups decide which postures a user's devices must meet.
+        let has_alerts = self.after.engine.has_posture_alerts();
+        let changed = users.filter(|id| has_alerts || account(before, *id) != account(after, *id));
+        changed
+            .flat_map(|id| [Some(id), before.sponsor_of(id), after.sponsor_of(id)])
+            .flatten()
+            .collect()
     }
 
     fn nodes_of<'a>(&'a self, users: &'a BTreeSet<UserId>) -> impl Iterator<Item = NodeId> {

@@ -84,7 +84,7 @@ fn check_setter(kind: AttributeKind, name: &str) -> Result<(), &'static str> {
             Err("only tags can have it; add it to nodeAttrs with a tag as the target")
         }
         (AttributeKind::Capability, _)
-        | (AttributeKind::Assigned, Setter::Administrator)
+        | (AttributeKind::Assigned | AttributeKind::Synced, Setter::Administrator)
         | (_, Setter::Node) => Ok(()),
         (_, Setter::Hostinfo | Setter::Unsupported) => {
             Err("its namespace is built in; use another")

@@ -7,7 +7,7 @@ const LETTERS_PER_EDIT: usize = 5;
 
 /// Returns the known name that was most likely meant. Case, punctuation and the scheme of a URL
 /// do not count.
-pub(crate) fn closest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+pub fn closest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let name = letters(name);
     let edits_max = EDITS_MAX.min(name.len() / LETTERS_PER_EDIT);
     let near = known.into_iter().filter_map(|known| {

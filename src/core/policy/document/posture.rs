@@ -5,7 +5,39 @@ use std::sync::Arc;
 use hydrascale_syntax::hujson::{Kind, Value};
 
 use super::decode::{Decoder, Fields};
-use crate::posture::{Attributes, Condition, Literal, Posture};
+use crate::posture::{Attributes, Condition, Literal, Posture, PostureAlert};
+
+/// Maximum length of a message in characters. Every failing device gets it.
+const MESSAGE_CHARS_MAX: usize = 500;
+
+/// Reads `onFailure`. Nothing in it is an error, because a policy in force can have any value there.
+fn alert(posture: &Value) -> Option<PostureAlert> {
+    fn field<'v>(object: &'v Value, key: &str) -> Option<&'v Value> {
+        object
+            .members()
+            .iter()
+            .find(|member| member.key.eq_ignore_ascii_case(key))
+            .map(|member| &member.value)
+    }
+    let section = field(posture, "onFailure")?;
+    let Kind::String(message) = &field(section, "endUserMessage")?.kind else { return None };
+    let kinds = field(section, "showAlerts");
+    let has = |wanted: &str| {
+        kinds.is_some_and(|kinds| {
+            kinds
+                .items()
+                .iter()
+                .any(|item| matches!(&item.kind, Kind::String(kind) if kind == wanted))
+        })
+    };
+    let notifies = has("notify-in-client");
+    let message = format!("{:.MESSAGE_CHARS_MAX$}", message.replace(char::is_control, " ").trim());
+    (!message.is_empty()).then(|| PostureAlert {
+        message,
+        is_shown_on_device: kinds.is_none() || notifies || has("warn-in-client"),
+        notifies,
+    })
+}
 
 impl Decoder<'_> {
     pub(super) fn postures(&mut self, value: &Value) {
@@ -21,7 +53,8 @@ impl Decoder<'_> {
                 let message = format!("postures[{name:?}]: at least one condition is required");
                 self.error(member.at, message);
             }
-            let posture = Posture { conditions };
+            let posture = Posture { conditions, alert: alert(&member.value) };
+            self.names.has_posture_alerts |= posture.alert.is_some();
             self.names.postures.insert(name.clone(), posture);
         }
     }
@@ -32,7 +65,9 @@ impl Decoder<'_> {
             return Some(posture);
         }
         let fields = self.fields(posture, &["assertions", "onFailure"]);
-        self.ignore(&fields, "onFailure", "no alerts are shown");
+        if alert(posture).is_none() {
+            self.ignore(&fields, "onFailure", "it has no endUserMessage");
+        }
         fields.get("assertions").copied()
     }
 

@@ -95,7 +95,9 @@ impl Engine {
         let lists = BTreeSet::from_iter(self.dns_sources(connector));
         let terms = BTreeSet::from_iter(lists.iter().flat_map(|list| list.terms.iter().copied()));
         let union = self.terms.union(&Vec::from_iter(terms));
-        let sources = match lists.iter().any(|list| list.format == SourceFormat::Any) {
+        let sources = match self.table.guests.is_empty()
+            && lists.iter().any(|list| list.format == SourceFormat::Any)
+        {
             true => vec!["*".to_owned()],
             false => filter_entries(&union.addresses, &union.node_addresses(&self.table)),
         };

@@ -97,8 +97,10 @@ impl Engine {
         let terms = self.plan.terms.as_slice();
         let names = &self.document.names;
         let has_other_routes = !Arc::ptr_eq(&self.table.approved_routes, &table.approved_routes);
-        let updated = (changed_nodes.len() <= INCREMENTAL_MAX)
-            .then(|| self.terms.after(&changed_nodes, terms, names, &table, has_other_routes));
+        // Each range has a gap for each address of a guest.
+        let updated = (changed_nodes.len() <= INCREMENTAL_MAX
+            && table.has_guests_of(&self.table, &changed_nodes))
+        .then(|| self.terms.after(&changed_nodes, terms, names, &table, has_other_routes));
         let terms = updated.flatten().unwrap_or_else(|| {
             let readdressed = changed_nodes.iter().filter(|node| node.is_readdressed());
             let readdressed = NodeSet::of(readdressed.map(|node| node.index));

@@ -41,7 +41,7 @@ pub enum Opening {
 /// User or tagged nodes that can use an [`Opening`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Holder {
-    /// A user who is not suspended.
+    /// A user who is not suspended, and is no guest.
     User(UserId),
     /// A tag, or `autogroup:tagged`.
     Tag(String),
@@ -84,7 +84,9 @@ impl Engine {
             (None, Err(_)) => Vec::new(),
         };
         let is_active = |holder: &Holder| match holder {
-            Holder::User(id) => state.user(*id).is_some_and(|user| !user.is_suspended()),
+            Holder::User(id) => {
+                state.user(*id).is_some_and(|user| !user.is_suspended() && !user.is_guest())
+            }
             Holder::Tag(_) => true,
         };
         let mut all: BTreeMap<Opening, BTreeSet<Holder>> = BTreeMap::new();

@@ -10,6 +10,7 @@ use crate::explain::FailedPosture;
 use crate::node_table::policy_node::PolicyNode;
 use crate::plan::term::Term;
 use crate::plan::{Rule, Target};
+use crate::posture::{Posture, PostureAlert};
 use crate::selector::Selector;
 use crate::selector::owner::Owner;
 use crate::sets::node_set::NodeSet;
@@ -48,7 +49,7 @@ impl Engine {
             {
                 for target in targets {
                     match target {
-                        Target::Any => found.add(&peers),
+                        Target::Any => found.add(&peers.without(&self.table.guests)),
                         Target::Term(term) => found.add(&self.terms.matched_nodes(&[*term])),
                     }
                 }
@@ -59,22 +60,52 @@ impl Engine {
 
     /// Returns the failed postures of each node of a user.
     pub fn failed_postures(&self, user: UserId) -> BTreeMap<NodeId, FailedPostures> {
-        let lists = self.posture_lists(user);
+        let lists = self
+            .table
+            .users
+            .user(user)
+            .map(|user| self.posture_lists(Owner::User(user)))
+            .unwrap_or_default();
         let meter = Meter::new("tested_bytes", TESTED_BYTES_MAX);
         let nodes = self.table.owned(user).iter().filter_map(|index| self.table.node(*index));
         nodes.map(|node| (node.id, self.test_postures(node, &lists, &meter))).collect()
     }
 
-    /// Returns the lists of postures in the rules for a user.
-    fn posture_lists(&self, user: UserId) -> BTreeSet<&[String]> {
+    /// Returns the messages of the postures that keep a node from some of its access.
+    pub fn posture_alerts(&self, id: NodeId) -> Vec<&PostureAlert> {
+        let postures = &self.document.names.postures;
+        let node = self.table.index(id).and_then(|index| self.table.node(index));
+        let Some(node) = node.filter(|_| self.has_posture_alerts()) else { return Vec::new() };
+        let fails = |posture: &Posture| !node.meets(std::slice::from_ref(posture), None);
+        if !postures.values().any(|posture| posture.alert.is_some() && fails(posture)) {
+            return Vec::new();
+        }
+        let owner = Owner::of(node.owner.and_then(|id| self.table.users.user(id)), &node.tags);
+        let failed = self
+            .posture_lists(owner)
+            .into_iter()
+            .filter(|list| list.iter().filter_map(|name| postures.get(name)).all(fails));
+        let names = BTreeSet::from_iter(failed.flatten());
+        let alerts = names.into_iter().filter_map(|name| postures.get(name)?.alert.as_ref());
+        alerts.filter(|alert| alert.is_shown_on_device).take(FAILED_POSTURES_MAX).collect()
+    }
+
+    /// Returns true if a posture has a message for the users of failing devices.
+    pub fn has_posture_alerts(&self) -> bool {
+        self.document.names.has_posture_alerts
+    }
+
+    /// Returns the lists of postures in the rules for an owner.
+    fn posture_lists(&self, owner: Owner<'_>) -> BTreeSet<&[String]> {
         let (names, users) = (&self.document.names, &self.table.users);
         let lists = self.plan.terms.iter().filter_map(|term| {
             let Term::Named(selector, postures) = term else {
                 return None;
             };
-            let owner = Owner::User(users.user(user)?);
+
             let applies = !postures.is_empty()
-                && (*selector == Selector::Any || owner.matches_now(selector, names, users));
+                && (*selector == Selector::Any && !owner.is_guest()
+                    || owner.matches_now(selector, names, users));
             applies.then_some(postures.as_slice())
         });
         lists.collect()

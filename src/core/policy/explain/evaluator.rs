@@ -172,8 +172,9 @@ impl<'a> RuleEvaluator<'a> {
     fn destination(&self, rule: &Rule<'_>, destination: &Destination<'_>) -> Families {
         let owner = |end: End<'_>| self.table.node(end.index?)?.owner;
         let is_own = || owner(self.src).is_some() && owner(self.src) == owner(self.dst);
+        let is_guest = self.dst.index.is_some_and(|index| self.table.guests.contains(index));
         // With `via`, `*` stands for the addresses of the tailnet only.
-        let is_all = (destination.named.is_any() && rule.via.is_empty())
+        let is_all = (destination.named.is_any() && rule.via.is_empty() && !is_guest)
             || (destination.is_self() && is_own());
         families(self.dst.addresses, |ip| {
             is_all || includes(&destination.named.scope, self.dst.index, ip)

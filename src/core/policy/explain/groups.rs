@@ -41,7 +41,7 @@ pub enum MemberSource {
     Policy,
     /// The identity provider sends the group.
     Provider,
-    /// An approved request, which ends at this time.
+    /// An approved request or an invitation, which ends at this time.
     Request(Timestamp),
 }
 
@@ -76,8 +76,12 @@ pub fn groups(engine: &Engine, state: &State) -> BTreeMap<String, Group> {
                 member(user, MemberSource::Request(Timestamp::from_unix_ms(request.until_ms)))
             })
         });
+        let invited = users
+            .of_temporary_group(name)
+            .filter(|user| user.is_guest() && !user.has_ended())
+            .map(|user| member(user, MemberSource::Request(user.ends_at().unwrap_or_default())));
         let line = names.group_lines.get(name).copied();
-        let members = listed.chain(temporary).collect();
+        let members = listed.chain(temporary).chain(invited).collect();
         groups.insert(name.clone(), Group { line, members, ..Group::default() });
     }
     for (section, located) in document.selectors_by_section() {

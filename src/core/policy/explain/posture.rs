@@ -19,6 +19,8 @@ pub struct FailedPosture {
     pub name: String,
     /// Conditions that the node fails, in file order.
     pub conditions: Vec<FailedCondition>,
+    /// What the administrator asks the user to do.
+    pub message: Option<String>,
 }
 
 /// A condition that a node fails.
@@ -45,6 +47,7 @@ impl FailedPosture {
         let failed = failed.into_iter().take(CONDITIONS_MAX);
         Some(Self {
             name: shortened(name),
+            message: names.postures.get(name)?.alert.as_ref().map(|alert| alert.message.clone()),
             conditions: failed.map(|condition| FailedCondition::of(condition, node)).collect(),
         })
     }

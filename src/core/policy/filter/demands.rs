@@ -74,7 +74,7 @@ impl Subject<'_> {
         match rule {
             Rule::Ports { connections, targets, .. } => {
                 let entries = targets.iter().map(|target| match target {
-                    Target::Any => 1,
+                    Target::Any => usize::from(!self.input.table.guests.contains(self.index)),
                     Target::Term(term) => self.entries(*term, |_| 1),
                 });
                 merged(entries.sum(), connections)

@@ -218,7 +218,7 @@ fn all_nodes(scope: AddressScope, table: &NodeTable) -> Option<NodeSet> {
 /// Returns the entries of a source list as filters write them, sorted.
 pub(crate) fn texts(source: &Source, terms: &ResolvedTerms, table: &NodeTable) -> Vec<String> {
     match source.format {
-        SourceFormat::Any => vec!["*".to_owned()],
+        SourceFormat::Any if table.guests.is_empty() => vec!["*".to_owned()],
         SourceFormat::Separate => {
             let mut texts: Vec<String> = Vec::new();
             for resolved in terms.each(&source.terms) {
@@ -229,7 +229,7 @@ pub(crate) fn texts(source: &Source, terms: &ResolvedTerms, table: &NodeTable) -
             texts.dedup();
             texts
         }
-        SourceFormat::Union => {
+        SourceFormat::Any | SourceFormat::Union => {
             if let [term] = source.terms.as_slice() {
                 let resolved = terms.resolved(*term).map(|resolved| terms.for_listing(resolved));
                 return resolved.map(|resolved| resolved.texts(table).to_vec()).unwrap_or_default();

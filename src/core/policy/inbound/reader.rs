@@ -115,7 +115,7 @@ impl<'a> InboundReader<'a> {
         let Some(source) = engine.plan.sources.get(number) else {
             return Vec::new();
         };
-        if source.format == SourceFormat::Any {
+        if source.format == SourceFormat::Any && engine.table.guests.is_empty() {
             return vec![self.part(everything())];
         }
         let terms = source.terms.iter().take_while(|_| !meter.is_exceeded());

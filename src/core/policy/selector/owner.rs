@@ -35,11 +35,23 @@ impl<'a> Owner<'a> {
     ) -> bool {
         let is_temporary = matches!((selector, self), (Selector::Group(name), Self::User(user))
             if user.temporary_groups().any(|group| group == name));
-        is_temporary || self.matches(selector, names, users)
+        let can_name =
+            !self.is_guest() || matches!(selector, Selector::User(_) | Selector::Group(_));
+        is_temporary || can_name && self.is_named(selector, names, users)
     }
 
     /// Returns true if a selector matches the nodes of this owner by ownership, not by address.
+    /// A guest gets nothing that lasts, so no selector matches one here.
     pub(crate) fn matches(self, selector: &Selector, names: &Names, users: &PolicyUsers) -> bool {
+        !self.is_guest() && self.is_named(selector, names, users)
+    }
+
+    /// Returns true for a guest, whom `*`, autogroups, domains and ranges do not include.
+    pub(crate) const fn is_guest(self) -> bool {
+        matches!(self, Self::User(user) if user.is_guest())
+    }
+
+    fn is_named(self, selector: &Selector, names: &Names, users: &PolicyUsers) -> bool {
         match (selector, self) {
             (Selector::User(token), Self::User(user)) => is_only_match(users, token, user),
             (Selector::Domain(wanted), Self::User(user)) => {

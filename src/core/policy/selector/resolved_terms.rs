@@ -195,6 +195,7 @@ impl ResolvedTerms {
     ) -> Self {
         let definitions: Arc<[_]> = terms.iter().map(|term| Definition::of(term, names)).collect();
         let mut postures = PostureResults::default();
+        let of_guests = table.guest_addresses();
         let all = terms.iter().zip(&*definitions).enumerate();
         let resolved_terms = all.map(|(number, (term, definition))| {
             let earlier = earlier.get(number).copied().flatten();
@@ -203,7 +204,10 @@ impl ResolvedTerms {
             if let Some(known) = same.and_then(|old_number| self.resolved(old_number)) {
                 return Arc::clone(known);
             }
-            let named = named_scope(term, definition, names, table);
+            let mut named = named_scope(term, definition, names, table);
+            if !of_guests.is_empty() {
+                named.addresses = named.addresses.minus(&of_guests);
+            }
             let allowed = definition
                 .postures
                 .as_ref()
@@ -239,7 +243,7 @@ impl ResolvedTerms {
             }
             let is_named = |node: &PolicyNode| {
                 let meets = |all: &Vec<Posture>| node.meets(all, None);
-                names_node(selector, node, names, &table.users)
+                names_node(selector, node, names, table)
                     && definition.postures.as_ref().is_none_or(meets)
             };
             *resolved = resolved.after(changed_nodes, is_named, table, has_other_routes);

@@ -150,3 +150,19 @@ fn a_condition_that_nodes_decide_themselves_causes_a_warning() {
     assert!(warnings.contains("nodes can set \"self:tier\" themselves"));
     assert!(!warnings.contains("custom:tier"));
 }
+
+#[test]
+fn a_failing_device_gets_the_message_of_a_posture_that_its_rules_need() {
+    let engine = tailnet().engine(
+        r#"{"tagOwners": {"tag:web": []},
+        "postures": {
+            "posture:mac": {"assertions": ["node:os == 'macos'"], "onFailure": {"endUserMessage": "Use a Mac."}},
+            "posture:unused": {"assertions": ["node:os == 'ios'"], "onFailure": {"endUserMessage": "Unused."}},
+        },
+        "grants": [{"src": ["ada@"], "dst": ["tag:web"], "ip": ["*"], "srcPosture": ["posture:mac"]}]}"#,
+    );
+    let messages = |id| {
+        Vec::from_iter(engine.posture_alerts(NodeId(id)).iter().map(|alert| alert.message.clone()))
+    };
+    assert_eq!([1, 2, 3].map(messages), [vec![], vec!["Use a Mac.".to_owned()], vec![]]);
+}

@@ -4,8 +4,8 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{
-    AccessRequest, AccessState, Attribute, AttributeKind, NodeInputs, NodePosture, PolicyInputs,
-    PostureValue, ServiceDefinition, SuspendedBy, TailnetInputs, UserInputs,
+    AccessRequest, AccessState, Attribute, AttributeKind, Guest, NodeInputs, NodePosture,
+    PolicyInputs, PostureValue, ServiceDefinition, SuspendedBy, TailnetInputs, UserInputs,
 };
 use hydrascale_types::{MachineKey, NodeId, NodeKey, Timestamp, UserId};
 use ipnet::IpNet;
@@ -25,6 +25,8 @@ pub(super) fn of_user(user: &User) -> UserInputs {
         groups: user.groups.iter().cloned().collect(),
         is_suspended: user.is_suspended(),
         access: active.cloned().collect(),
+        is_guest: user.is_guest(),
+        guest_groups: user.guest_groups().to_vec(),
     }
 }
 
@@ -110,6 +112,9 @@ pub(super) fn user(id: UserId, inputs: &UserInputs, at: Timestamp, is_closed: bo
             .into_iter()
             .collect(),
         access: inputs.access.iter().filter(lasts).cloned().collect(),
+        guest: inputs
+            .is_guest
+            .then(|| Guest { groups: inputs.guest_groups.clone(), ..Guest::default() }),
         ..User::default()
     }
 }
@@ -168,6 +173,7 @@ pub(super) fn node(id: NodeId, inputs: &NodeInputs, owner_suspended: bool) -> No
         name_is_chosen: false,
         funnel_name: Box::default(),
         has_predecessor: false,
+        serial_numbers: None,
         hostinfo_json: Arc::default(),
         endpoints: Arc::default(),
         home_derp: None,

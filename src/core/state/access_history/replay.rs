@@ -223,7 +223,7 @@ impl Replay {
         let is_closed = self.inputs.tailnet.is_closed;
         let user =
             self.inputs.users.get(&id).map(|user| inputs::user(id, user, self.at, is_closed));
-        let end = user.as_ref().and_then(User::next_access_change);
+        let end = user.as_ref().and_then(User::next_request_change);
         self.set_timer(end, Timed::User(id));
         User::store(&mut self.state, id, user);
     }

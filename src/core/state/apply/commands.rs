@@ -14,7 +14,9 @@ pub(crate) use self::columns::{Phase, Place, Right, SavepointUse};
 pub use self::columns::{Queue, Undoable};
 use self::columns::{cell, commands};
 use super::result::OpResult;
+use super::transaction::parts;
 use super::txn::Txn;
+use crate::managed::section_area;
 use crate::rights::Area::{
     Audit, Cluster, Devices, Dns, Policy, Posture, Routes, Secrets, Services, Settings, Tailnets,
     Users, Webhooks,
@@ -39,8 +41,11 @@ const BULK: &str = "only a backup has the state before this change";
 const CLIENT: &str = "the client reports this value itself";
 const CLUSTER: &str = "the change belongs to the cluster, not to a tailnet";
 const CREDENTIAL: &str = "credentials are never restored";
+const GUEST: &str = "a guest must be invited or deleted again";
+const INVENTORY: &str = "the next synchronisation or import decides";
 const LOCK: &str = "only signing nodes can change Tailnet Lock";
 const LOGIN: &str = "logins and logouts involve the keys of the client";
+const MANAGED: &str = "the next `apply` names the file again";
 const RELEASE: &str = "a released name is open to everyone";
 const REVIEW: &str = "a review is a record of decisions";
 const REVOCATION: &str = "suspensions, expiries and revocations are never reverted";
@@ -52,6 +57,7 @@ commands! {
     // Commands that contain other commands
     Batch   => nested_batch, by(batch_level),   Tailnet, Always, Unlimited, Admin,             Own, No(SERVER);
     Audited => audited,      by(audited_level), Tailnet, Always, Unlimited, by(audited_queue), Own, by(audited_undo);
+    Transaction => transaction, MAX, Tailnet, Ready, NoScope, by(transaction_queue), Own, by(transaction_undo);
 
     // Time, audit log, alarms and imports
     Tick              => tick,                MIN, Tailnet, Always, Unlimited,      Admin, Own, No(SERVER);
@@ -84,6 +90,7 @@ commands! {
     ChangeSettings    => change_settings,     by(change_level), Tailnet, Ready, Write(Settings), Admin, Own, Yes;
     OverrideSettings  => override_settings,   MIN,              Tailnet, Ready, Write(Settings), Admin, Own, Yes;
     SetDeviceApproval => set_device_approval, MIN,              Tailnet, Ready, Write(Settings), Admin, Own, Yes;
+    SetManagingFile   => set_managing_file,   MAX,              Tailnet, Ready, by(section_right), Admin, Own, No(MANAGED);
 
     // Replicas and relays
     ReplicaUp       => replica_up,        MIN, Cluster, Always, Unlimited,      Admin, Own, No(CLUSTER);
@@ -111,15 +118,19 @@ commands! {
     SetUserSuspended => set_user_suspended, MIN, Tailnet, Ready, Write(Users), by(suspension_queue), Own, No(REVOCATION);
     DecideGrace      => decide_grace,       MIN, Tailnet, Ready, Write(Users), Admin,                Own, No(REVOCATION);
 
+    // Guests and end dates
+    InviteGuest => invite_guest, MAX, Tailnet, Ready, by(invitation_right), Admin,      Own, No(GUEST);
+    SetEndDate  => set_end_date, MAX, Tailnet, Ready, Write(Users),         Revocation, Own, No(REVOCATION);
+
     // Off-boarding and links. A linked account's provider can give the user any role.
     OffboardUser => offboard_user, by(offboard_level), Tailnet, Ready, Needs(Rights::OFFBOARDING), Revocation, Own, No(REVOCATION);
     LinkUsers    => link_users,    MIN, Tailnet, Ready, Needs(Rights::ALL),         Admin,      Own, No(ACCOUNT);
 
     // Single sign-on and SCIM
     StartSignIn        => start_sign_in,        MIN, Tailnet, Open,  by(sign_in_right), Admin,               Own, No(ACCOUNT);
-    FinishSignIn       => finish_sign_in,       MIN, Tailnet, Open,  Unlimited,         Admin,               Own, No(ACCOUNT);
-    SyncUser           => sync_user,            MIN, Tailnet, Ready, Unlimited,         Admin,               Own, No(ACCOUNT);
-    RefreshUser        => refresh_user,         MIN, Tailnet, Ready, Unlimited,         Admin,               Own, No(ACCOUNT);
+    FinishSignIn       => finish_sign_in,       by(sign_in_level), Tailnet, Open,  Unlimited,         Admin,               Own, No(ACCOUNT);
+    SyncUser           => sync_user,            by(profile_level), Tailnet, Ready, Unlimited,         Admin,               Own, No(ACCOUNT);
+    RefreshUser        => refresh_user,         by(refresh_level), Tailnet, Ready, Unlimited,         Admin,               Own, No(ACCOUNT);
     RecordRefreshRound => record_refresh_round, MIN, Tailnet, Ready, Unlimited,         Admin,               Own, No(ACCOUNT);
     PutScimUser        => put_scim_user,        MIN, Tailnet, Ready, Unlimited,         by(scim_user_queue), Own, No(ACCOUNT);
     PutScimGroup       => put_scim_group,       MIN, Tailnet, Ready, Unlimited,         Admin,               Own, No(ACCOUNT);
@@ -201,6 +212,14 @@ commands! {
     SetNodeIpv4       => set_node_ipv4,       MIN, Tailnet, Ready, Write(Devices),       Admin,            Own, Yes;
     MoveNode          => move_node,           MIN, Tailnet, Ready, Write(Devices),       Admin,            Own, Yes;
 
+    // Serial numbers and inventories
+    ReportSerialNumbers  => report_serial_numbers,  MAX, Tailnet, Ready, Unlimited,      Report,     Own, No(CLIENT);
+    ConfirmSerialNumbers => confirm_serial_numbers, MAX, Tailnet, Ready, Write(Posture), Admin,      Own, No(INVENTORY);
+    PutInventory         => put_inventory,          MAX, Tailnet, Ready, Write(Posture), Admin,      Own, No(CREDENTIAL);
+    DeleteInventory      => delete_inventory,       MAX, Tailnet, Ready, Write(Posture), Revocation, Own, No(CREDENTIAL);
+    RequestSync          => request_sync,           MAX, Tailnet, Ready, Write(Posture), Admin,      Own, No(INVENTORY);
+    SyncInventory        => sync_inventory,         MAX, Tailnet, Ready, by(sync_right), Admin,      Own, No(INVENTORY);
+
     // Device approval and node maintenance
     ApproveNode        => approve_node_with_role, MIN, Tailnet, Ready, Write(Devices), Admin,      Own, Yes;
     RevokeNodeApproval => revoke_node_approval, MIN, Tailnet, Ready, Write(Devices), Revocation, Own, Yes;
@@ -278,9 +297,57 @@ fn record_level(op: &v1::RecordAudit) -> u32 {
     if op.entries.iter().any(|entry| entry.rank.is_some()) { FEATURE_LEVELS.max } else { MIN }
 }
 
-/// The previous version refuses the kind `stream`.
+/// The previous version refuses these kinds.
 fn offboard_level(op: &v1::OffboardUser) -> u32 {
-    if op.end.iter().chain(&op.hand_over).any(|text| text == "stream") { MAX } else { MIN }
+    let is_new = |text: &String| ["guest", "inventory", "stream"].contains(&text.as_str());
+    if op.end.iter().chain(&op.hand_over).any(is_new) { MAX } else { MIN }
+}
+
+const fn profile_level(op: &v1::SyncUser) -> u32 {
+    if op.guest.is_some() { MAX } else { MIN }
+}
+
+fn sign_in_level(op: &v1::FinishSignIn) -> u32 {
+    op.user.as_ref().map_or(MIN, profile_level)
+}
+
+const fn refresh_level(op: &v1::RefreshUser) -> u32 {
+    if let Some(v1::refresh_user::Answer::Profile(user)) = &op.answer {
+        profile_level(user)
+    } else {
+        MIN
+    }
+}
+
+fn transaction_queue(op: &v1::Transaction) -> Queue {
+    if parts(op).all(|part| Queue::of(part) == Revocation) { Revocation } else { Admin }
+}
+
+fn transaction_undo(op: &v1::Transaction) -> Undoable {
+    let mut changes = parts(op).filter(|part| !matches!(part, Op::SetManagingFile(_)));
+    let lost = changes.find_map(|part| match Undoable::of(part) {
+        No(reason) | Partly(reason) => Some(reason),
+        Yes | FollowUp => None,
+    });
+    lost.map_or(Yes, Partly)
+}
+
+/// A group grants access as the policy does.
+const fn invitation_right(op: &v1::InviteGuest) -> Right {
+    if op.groups.is_empty() {
+        Write(Users)
+    } else {
+        Needs(Rights::write(Users).with(Rights::write(Policy)))
+    }
+}
+
+fn section_right(op: &v1::SetManagingFile) -> Right {
+    Write(section_area(op.section()))
+}
+
+/// A caller can import a file, but cannot speak for a provider.
+fn sync_right(op: &v1::SyncInventory) -> Right {
+    if op.source_hash.is_empty() { Write(Posture) } else { Unlimited }
 }
 
 fn create_webhook_level(op: &v1::CreateWebhook) -> u32 {

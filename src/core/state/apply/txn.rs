@@ -175,6 +175,7 @@ impl Txn<'_> {
     /// Stores a user. A suspension revokes the user's requests and their access for good.
     pub(crate) fn put_user(&mut self, mut user: User) {
         self.touch(|| Entity::User(user.id));
+        user.confine_if_guest();
         let old = self.state.user(user.id).cloned();
         self.reserve_names_of_user(old.as_deref(), Some(&user));
         if user.is_suspended() {
@@ -268,6 +269,7 @@ impl Txn<'_> {
                 || (old.awaits_approval, old.approval_revoked)
                     != (node.awaits_approval, node.approval_revoked)
                 || old.attributes != node.attributes
+                || old.serial_numbers != node.serial_numbers
         });
         let old_home = old.as_ref().and_then(|node| node.home_derp);
         let home = node.home_derp;
@@ -298,6 +300,7 @@ impl Txn<'_> {
         self.delete_ssh_logins_from(id);
         self.delete_ssh_checks(|check| check.dst == id);
         self.delete_marks(id);
+        self.release_serial_numbers(node);
         self.delete_ephemeral_timer(id);
         self.delete_service_node(id);
         if self.state.lock.nodes.contains_key(&id) {

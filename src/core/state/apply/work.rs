@@ -177,6 +177,7 @@ fn must_succeed(op: &Op) -> bool {
             | Op::PutScimUser(_)
             | Op::RefreshUser(_)
             | Op::ResetTime(_)
+            | Op::SetEndDate(_)
             | Op::SetNodeExpiry(_)
             | Op::SetUserSuspended(_)
             | Op::Tick(_)

@@ -7,8 +7,8 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use hydrascale_proto::state::v1::{
-    AccessState, AuditChange, LogStreamRow, Nameserver, OauthClientRow, ReviewRow, TailnetEntry,
-    WebhookRow,
+    AccessState, AuditChange, InventoryRow, LogStreamRow, Nameserver, OauthClientRow, ReviewRow,
+    TailnetEntry, WebhookRow,
 };
 use hydrascale_types::Timestamp;
 use imbl::OrdMap;
@@ -50,6 +50,8 @@ pub(crate) fn describe_changes(
         ))
         .chain(table("webhook", states, |state| &state.webhooks.rows, webhook))
         .chain(table("log stream", states, |state| &state.log_streams, log_stream))
+        .chain(table("inventory", states, |state| &state.inventories, inventory))
+        .chain(compare("managing files", &managing_files(states.0), &managing_files(states.1)))
         .chain(table("review", states, |state| &state.reviews.rows, review))
         .chain(table("service", states, |state| &state.services.rows, service))
         .chain(table("replica", states, |state| &state.replicas, replica))
@@ -208,6 +210,9 @@ fn user(user: &User) -> Fields {
         ("groups", list(&user.groups)),
         ("suspended by", list(suspended_by)),
         ("must log in by", list(user.must_log_in_by())),
+        ("end date", list(user.ends_at())),
+        ("guest", list(user.is_guest().then_some(true))),
+        ("groups as a guest", list(user.guest_groups())),
     ]);
     for request in &user.access {
         let mut state = word(request.state().as_str_name(), "ACCESS_STATE_");
@@ -236,6 +241,10 @@ fn node(node: &Node) -> Fields {
         ("approved routes", list(&node.approved_routes)),
         ("expiry", list(node.expires_at)),
         ("authorized", node.is_authorized().to_string()),
+        (
+            "serial numbers of its device",
+            list(node.serial_numbers.iter().flat_map(|serials| &serials.claims)),
+        ),
     ]));
     let attributes = node.attributes.0.iter();
     all.extend(
@@ -308,6 +317,16 @@ fn webhook(webhook: &WebhookRow) -> Fields {
 fn log_stream(stream: &LogStreamRow) -> Fields {
     let records = stream.records().as_str_name().trim_start_matches("STREAM_RECORDS_");
     fields([("records", records.to_lowercase()), ("destination", stream.summary.clone())])
+}
+
+fn inventory(inventory: &InventoryRow) -> Fields {
+    fields([("source", inventory.summary.clone())])
+}
+
+fn managing_files(state: &State) -> Fields {
+    let rows = state.managed_sections.values();
+    rows.map(|row| (word(row.section().as_str_name(), "CONFIG_SECTION_"), row.file.clone()))
+        .collect()
 }
 
 fn review(review: &ReviewRow) -> Fields {

@@ -82,7 +82,8 @@ fn short_name(state: &State, query: &str) -> String {
 /// Returns the name that the log has for an ID such as `node:7`.
 fn object_of(entity: Entity) -> Option<String> {
     Some(match entity {
-        Entity::User(id) => format!("user {id}"),
+        Entity::User(id) | Entity::Guest(id) => format!("user {id}"),
+        Entity::Inventory(name) => format!("inventory {name}"),
         Entity::Node(id) => format!("node {id}"),
         Entity::ApiKey(id) => format!("API key {id}"),
         Entity::AuthKey(id) => format!("pre-auth key {id}"),

@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use hydrascale_machine::RowWrite;
 use hydrascale_proto::state::v1::{
-    AcmeProgress, AcmeRow, DeleteLogStream, DeleteWebhook, SignInRow, StoredProviderRow,
-    TokenKeysRow,
+    AcmeProgress, AcmeRow, DeleteInventory, DeleteLogStream, DeleteWebhook, SignInRow,
+    StoredProviderRow, TokenKeysRow,
 };
 use hydrascale_types::Timestamp;
 
@@ -45,6 +45,13 @@ impl Txn<'_> {
         }
         for name in old.log_streams.keys().cloned() {
             let _ = self.delete_log_stream(&DeleteLogStream { name });
+        }
+        for name in old
+            .inventories()
+            .filter(|row| !row.encrypted_source.is_empty())
+            .map(|row| row.name.clone())
+        {
+            let _ = self.delete_inventory(&DeleteInventory { name });
         }
         for id in old.sign_ins.keys() {
             self.delete::<SignInRow>(id.clone());

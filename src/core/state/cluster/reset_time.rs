@@ -153,6 +153,8 @@ impl Txn<'_> {
             self.truncate_running_time(to);
             self.move_grace_back(from.saturating_since(to));
             self.move_access_back(from.saturating_since(to));
+            self.move_end_dates_back(to);
+            self.move_inventories_back(to);
             self.move_webhooks_back(to);
             self.move_history_back(to);
             self.rewind_failback_delays(to);

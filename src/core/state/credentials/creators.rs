@@ -250,7 +250,9 @@ impl State {
             | Entity::Client(_)
             | Entity::Webhook(_)
             | Entity::Stream(_)
+            | Entity::Inventory(_)
             | Entity::JoinToken(_)
+            | Entity::Guest(_)
             | Entity::Link(_) => None,
         }
     }
@@ -308,10 +310,12 @@ impl State {
             | Entity::ApiKey(_)
             | Entity::AuthKey(_)
             | Entity::Stream(_)
+            | Entity::Inventory(_)
             | Entity::JoinToken(_)
             | Entity::Node(_)
             | Entity::Approval(..)
             | Entity::Access(..)
+            | Entity::Guest(_)
             | Entity::Link(_) => "replace it".to_owned(),
         };
         let problem = format!(
@@ -335,10 +339,12 @@ impl State {
                 // The API key of a user has no rights without the user.
                 Entity::ApiKey(_)
                 | Entity::Stream(_)
+                | Entity::Inventory(_)
                 | Entity::User(_)
                 | Entity::Node(_)
                 | Entity::Approval(..)
                 | Entity::Access(..)
+                | Entity::Guest(_)
                 | Entity::Link(_) => true,
             };
             (!is_stopped && self.is_active(&entity, now)).then_some((entity, user))

@@ -25,6 +25,8 @@ pub enum Entity {
     Webhook(u64),
     /// `stream:NAME`: a stream of the audit log.
     Stream(String),
+    /// `inventory:NAME`: a source of posture attributes.
+    Inventory(String),
     /// `join-token:ID`
     JoinToken(String),
     /// `node:ID`
@@ -35,6 +37,8 @@ pub enum Entity {
     Access(UserId, u64),
     /// `link:USER`: a link that waits for a login, or that no e-mail address has verified.
     Link(UserId),
+    /// `guest:USER`: the access of a guest, until its end.
+    Guest(UserId),
 }
 
 /// Right that an administrator has given to a node.
@@ -62,18 +66,20 @@ const ID_BYTES_MAX: usize = 80;
 
 impl Entity {
     /// Texts before the first colon.
-    pub const KINDS: [&str; 11] = [
+    pub const KINDS: [&str; 13] = [
         "user",
         "api-key",
         "auth-key",
         "client",
         "webhook",
         "stream",
+        "inventory",
         "join-token",
         "node",
         "approval",
         "access",
         "link",
+        "guest",
     ];
 
     /// Returns the text before the first colon.
@@ -85,6 +91,8 @@ impl Entity {
             Self::Client(_) => "client",
             Self::Webhook(_) => "webhook",
             Self::Stream(_) => "stream",
+            Self::Inventory(_) => "inventory",
+            Self::Guest(_) => "guest",
             Self::JoinToken(_) => "join-token",
             Self::Node(_) => "node",
             Self::Approval(..) => "approval",
@@ -101,11 +109,13 @@ impl Entity {
             | Self::Client(_)
             | Self::Webhook(_)
             | Self::Stream(_)
+            | Self::Inventory(_)
             | Self::JoinToken(_) => true,
             Self::User(_)
             | Self::Node(_)
             | Self::Approval(..)
             | Self::Access(..)
+            | Self::Guest(_)
             | Self::Link(_) => false,
         }
     }
@@ -118,7 +128,7 @@ impl Entity {
     /// Returns the area whose scope allows the end of the entity.
     pub fn area(&self, state: &State) -> Area {
         match self {
-            Self::User(_) | Self::Link(_) => Area::Users,
+            Self::User(_) | Self::Guest(_) | Self::Link(_) => Area::Users,
             Self::Access(..) => Area::Policy,
             Self::ApiKey(_) => Area::ApiKeys,
             Self::AuthKey(_) => Area::AuthKeys,
@@ -126,6 +136,7 @@ impl Entity {
             Self::Client(_) => Area::OauthKeys,
             Self::Webhook(_) => Area::Webhooks,
             Self::Stream(_) => Area::Audit,
+            Self::Inventory(_) => Area::Posture,
             Self::JoinToken(_) => Area::Cluster,
             Self::Node(_) | Self::Approval(_, Approval::Device | Approval::Identity) => {
                 Area::Devices
@@ -143,11 +154,14 @@ impl fmt::Display for Entity {
         match self {
             Self::User(UserId(id))
             | Self::Link(UserId(id))
+            | Self::Guest(UserId(id))
             | Self::Node(NodeId(id))
             | Self::ApiKey(id)
             | Self::AuthKey(id)
             | Self::Webhook(id) => write!(f, "{id}"),
-            Self::Client(id) | Self::Stream(id) | Self::JoinToken(id) => f.write_str(id),
+            Self::Client(id) | Self::Stream(id) | Self::Inventory(id) | Self::JoinToken(id) => {
+                f.write_str(id)
+            }
             Self::Access(user, request) => write!(f, "{user}:{request}"),
             Self::Approval(node, Approval::Device) => write!(f, "{node}:device"),
             Self::Approval(node, Approval::Identity) => write!(f, "{node}:identity"),
@@ -172,6 +186,8 @@ impl FromStr for Entity {
             "webhook" => Self::Webhook(number(id)?),
             "stream" if id.len() <= ID_BYTES_MAX => Self::Stream(id.to_owned()),
             "join-token" if id.len() <= ID_BYTES_MAX => Self::JoinToken(id.to_owned()),
+            "inventory" if id.len() <= ID_BYTES_MAX => Self::Inventory(id.to_owned()),
+            "guest" => Self::Guest(UserId(number(id)?)),
             "node" => Self::Node(NodeId(number(id)?)),
             "link" => Self::Link(UserId(number(id)?)),
             "access" => {
@@ -206,6 +222,11 @@ impl State {
             Entity::Client(id) => format!("OAuth client {}", self.oauth_client(id)?.id),
             Entity::Webhook(id) => format!("webhook {}", self.webhooks.rows.get(id)?.id),
             Entity::Stream(name) => format!("log stream {}", self.log_stream(name)?.name),
+            Entity::Inventory(name) => format!("inventory {}", self.inventory(name)?.name),
+            Entity::Guest(id) => {
+                let guest = self.user(*id).filter(|user| user.is_guest() && !user.has_ended())?;
+                format!("guest access of {}", guest.audit_name())
+            }
             Entity::JoinToken(id) => format!("join token {id}"),
             Entity::Node(id) => node(id)?,
             Entity::Approval(id, approval) if self.is_approved(*id, approval) => match approval {
@@ -245,9 +266,11 @@ impl State {
             | Entity::Client(_)
             | Entity::Webhook(_)
             | Entity::Stream(_)
+            | Entity::Inventory(_)
             | Entity::Node(_)
             | Entity::Approval(..)
             | Entity::Access(..)
+            | Entity::Guest(_)
             | Entity::Link(_) => self.name_of(entity).is_some(),
         }
     }
@@ -264,7 +287,10 @@ impl State {
                 let row = self.creation(&Entity::Approval(id, Approval::Identity));
                 row.is_some_and(|row| !row.ended)
             }
-            Approval::Attributes => node.attributes != node.attributes.reported(),
+            Approval::Attributes => {
+                node.attributes != node.attributes.reported()
+                    || node.serial_numbers.as_ref().is_some_and(|serials| serials.is_confirmed)
+            }
             Approval::Routes => !node.approved_routes.is_empty(),
             Approval::Host(name) => {
                 let service = self.services.get(name);

@@ -1,8 +1,8 @@
 //! Rule 5: a secret has at most the current rights of its holder.
 //!
 //! The *holder* of a credential is the person who has received its secret, or has chosen the URL of
-//! a webhook or a log stream. A secret that a credential obtains has the holder of that credential. The limit is
-//! computed from the holder's user on each use, so lifting a suspension lifts it too.
+//! a webhook, a log stream or an inventory. A secret that a credential obtains has the holder of that
+//! credential. The limit is computed from the holder's user on each use, so lifting a suspension lifts it too.
 
 mod apply;
 pub(crate) mod operators;
@@ -19,7 +19,8 @@ use crate::rights::{Area, Rights};
 use crate::{Authority, Entity, State, UserRole};
 
 /// Starts of the texts of the entities that can have a holder.
-const KINDS: [&str; 6] = ["api-key:", "auth-key:", "client:", "join-token:", "stream:", "webhook:"];
+const KINDS: [&str; 7] =
+    ["api-key:", "auth-key:", "client:", "inventory:", "join-token:", "stream:", "webhook:"];
 /// Time after its last token for which an OAuth client counts as in use; it covers monthly jobs.
 const IN_USE: Duration = Duration::from_hours(35 * 24);
 
@@ -77,7 +78,7 @@ impl State {
             Authority::of_client_now(self, client).rights != Rights::NONE
         }));
         let effect = match credential {
-            Entity::Webhook(_) | Entity::Stream(_) => "is paused",
+            Entity::Webhook(_) | Entity::Stream(_) | Entity::Inventory(_) => "is paused",
             Entity::Client(_) if keeps_rights => "has lost some of its rights",
             Entity::Client(_)
             | Entity::ApiKey(_)
@@ -87,6 +88,7 @@ impl State {
             | Entity::Node(_)
             | Entity::Approval(..)
             | Entity::Access(..)
+            | Entity::Guest(_)
             | Entity::Link(_) => "does not work",
         };
         let remedy = match matches!(credential, Entity::JoinToken(_)) {
@@ -130,7 +132,10 @@ impl State {
     pub(crate) fn needed_for(&self, credential: &Entity) -> Option<Authority> {
         let mut needed = Authority::of_entity(self, credential)?;
         // These have no scopes, so their holder must be able to create them.
-        if matches!(credential, Entity::AuthKey(_) | Entity::Webhook(_) | Entity::Stream(_)) {
+        if matches!(
+            credential,
+            Entity::AuthKey(_) | Entity::Webhook(_) | Entity::Stream(_) | Entity::Inventory(_)
+        ) {
             needed.rights = Rights::write(credential.area(self));
         } else if matches!(credential, Entity::JoinToken(_)) {
             needed.rights = Rights::write(Area::Secrets);
@@ -183,8 +188,11 @@ impl State {
             .filter(|entity| self.needs_holder(entity) && self.name_of(entity).is_some())
     }
 
-    /// The API key of a user has that user's rights anyway.
+    /// The API key of a user has that user's rights anyway, and an imported inventory has no secret.
     fn needs_holder(&self, credential: &Entity) -> bool {
+        if let Entity::Inventory(name) = credential {
+            return self.inventory(name).is_some_and(|row| !row.encrypted_source.is_empty());
+        }
         !matches!(credential, Entity::ApiKey(_)) || self.user_of(credential).is_none()
     }
 

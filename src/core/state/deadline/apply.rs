@@ -40,6 +40,8 @@ impl Txn<'_> {
                 Deadline::SignIn(id) => self.delete::<SignInRow>(id),
                 Deadline::Grace(id) => self.end_grace(id),
                 Deadline::Access(id) => self.expire_access(id),
+                Deadline::EndDate(id) => self.follow_end_date(id),
+                Deadline::Inventory(name) => self.expire_inventory(&name),
                 Deadline::Tailnet(id) => self.remove_deleted_tailnet(id),
                 Deadline::Failback(id) => self.end_failback_delay(id),
                 Deadline::Restore => self.continue_restore(),

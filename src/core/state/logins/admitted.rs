@@ -197,6 +197,7 @@ impl Txn<'_> {
             funnel_name: Box::default(),
             paths_version: PathsVersion::default(),
             has_predecessor: false,
+            serial_numbers: None,
             scheduled_expiry: None,
             expiry_is_chosen: false,
             hostname,

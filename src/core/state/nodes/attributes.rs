@@ -91,8 +91,12 @@ impl NodeAttributes {
                 return Err(AttributeError::Limit);
             }
         }
+        Ok(Self::sorted(all))
+    }
+
+    pub(crate) fn sorted(mut all: Vec<Attribute>) -> Self {
         all.sort_by(|one, other| key(one).cmp(&key(other)));
-        Ok(Self(all.into()))
+        Self(all.into())
     }
 }
 

@@ -23,7 +23,7 @@ impl State {
 
     /// Returns true if the role of a user, or else the page for members, allows a session.
     pub fn may_sign_in(&self, user: &User) -> bool {
-        user.role != UserRole::Member || self.has_member_page()
+        user.role != UserRole::Member || self.has_member_page() && !user.is_guest()
     }
 
     /// Returns the time at which the users of an identity provider were last checked there.
@@ -129,6 +129,7 @@ impl User {
             (SuspendedBy::Admin | SuspendedBy::Unspecified, _) => {
                 "an administrator has suspended the account"
             }
+            (SuspendedBy::EndDate, _) => "the account has reached its end date",
             (SuspendedBy::Scim, _) => {
                 "the identity provider has deactivated or not provisioned the account"
             }

@@ -81,6 +81,8 @@ pub struct Node {
     pub learned: Option<Arc<LearnedRoutes>>,
     /// Posture attributes and capabilities that were set for this node alone.
     pub attributes: NodeAttributes,
+    /// Answer of the client to the request for its serial numbers.
+    pub serial_numbers: Option<Arc<v1::SerialNumbers>>,
     /// True while the node waits for device approval.
     pub awaits_approval: bool,
     /// True while the node waits because an administrator took its approval away. Only an
@@ -166,6 +168,7 @@ impl Codec for Node {
             declined_routes: Vec::from_iter(self.declined_routes.iter().map(ToString::to_string)),
             learned: self.learned.as_deref().map(Into::into),
             attributes: self.attributes.0.to_vec(),
+            serial_numbers: self.serial_numbers.as_deref().cloned(),
             awaits_approval: self.awaits_approval,
             owner_suspended: self.owner_suspended,
         })
@@ -209,6 +212,7 @@ impl Codec for Node {
             auto_approved: auto_approved.ok_or(RowError::Field("auto_approved"))?,
             learned: learned.map_err(|_| RowError::Field("learned"))?.map(Arc::new),
             attributes: NodeAttributes(row.attributes.into()),
+            serial_numbers: row.serial_numbers.map(Arc::new),
             awaits_approval: row.awaits_approval,
             approval_revoked: row.approval_revoked,
             logged_out: row.logged_out,
@@ -236,6 +240,7 @@ impl State {
     pub(crate) fn index_node(&mut self, id: &NodeId, old: Option<&Node>, new: Option<&Node>) {
         self.index.move_node(*id, old, new);
         self.count_node_for_owner(*id, old, new);
+        self.index_synced_attributes(*id, old, new);
         self.refresh_node_deadlines(*id);
     }
 

@@ -2,8 +2,8 @@
 //! A backup therefore cannot add a credential to a tailnet, or widen one.
 
 use hydrascale_proto::state::v1::{
-    CliLoginRow, CreatorRow, DeleteLogStream, DeleteOauthClient, DeleteWebhook, LogStreamRow,
-    OauthClientRow, OauthTokenRow, SignInRow, TokenKeysRow, WebhookRow,
+    CliLoginRow, CreatorRow, DeleteInventory, DeleteLogStream, DeleteOauthClient, DeleteWebhook,
+    InventoryRow, LogStreamRow, OauthClientRow, OauthTokenRow, SignInRow, TokenKeysRow, WebhookRow,
 };
 use hydrascale_types::UserId;
 
@@ -183,6 +183,28 @@ impl Restorable for LogStreamRow {
 
     fn title(&self) -> Option<String> {
         Some(format!("log stream {}", self.name))
+    }
+}
+
+impl Restorable for InventoryRow {
+    fn find(state: &State, name: &String) -> Option<Self> {
+        state.inventory(name).cloned()
+    }
+
+    fn merged(older: Option<Self>, newer: Option<Self>, merge: &mut Merge<'_>) -> Option<Self> {
+        merge.both(older, newer).map(|(_, new)| new)
+    }
+
+    fn restore(self, txn: &mut Txn<'_>) -> bool {
+        put_checked(self, txn)
+    }
+
+    fn remove(self, txn: &mut Txn<'_>) -> bool {
+        txn.delete_inventory(&DeleteInventory { name: self.name }).is_ok()
+    }
+
+    fn title(&self) -> Option<String> {
+        Some(format!("inventory {}", self.name))
     }
 }
 

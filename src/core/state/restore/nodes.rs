@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use hydrascale_proto::state::v1::{
-    Attribute, DeleteService, JournalRow, StolenNodeRow, WithdrawalsRow,
+    Attribute, DeleteService, JournalRow, SerialOwnerRow, StolenNodeRow, WithdrawalsRow,
 };
 use hydrascale_types::NodeId;
 
@@ -199,6 +199,19 @@ impl Restorable for StolenNodeRow {
 
     fn merged(_: Option<Self>, newer: Option<Self>, _: &mut Merge<'_>) -> Option<Self> {
         newer
+    }
+
+    plain_writes!();
+}
+
+/// A device does not get back a serial number that was given to another.
+impl Restorable for SerialOwnerRow {
+    fn find(state: &State, number: &Self::Key) -> Option<Self> {
+        state.serial_owners.get(number).cloned()
+    }
+
+    fn merged(older: Option<Self>, newer: Option<Self>, _: &mut Merge<'_>) -> Option<Self> {
+        newer.or(older)
     }
 
     plain_writes!();

@@ -48,9 +48,11 @@ pub(super) static RULES: [Rule; TABLE_COUNT] = [
     Rule::merged::<ExtraRecords>(),
     Rule::merged::<v1::OriginRow>(),
     Rule::merged::<v1::StolenNodeRow>(),
+    Rule::merged::<v1::SerialOwnerRow>(),
     Rule::revocable::<v1::JournalRow>(),
     Rule::revocable::<v1::StoredProviderRow>(),
     Rule::revocable::<v1::LogStreamRow>(),
+    Rule::revocable::<v1::InventoryRow>(),
     // Other tailnets, and short-lived credentials.
     Rule::revocable::<v1::TailnetEntry>(),
     Rule::revocable::<v1::OauthTokenRow>(),
@@ -68,6 +70,7 @@ pub(super) static RULES: [Rule; TABLE_COUNT] = [
     // History, and work in progress.
     Rule::local::<v1::AuditRow>(),
     Rule::local::<v1::LogCursorRow>(),
+    Rule::local::<v1::ManagedSectionRow>(),
     Rule::local::<v1::AccessHistoryRow>(),
     Rule::local::<v1::AccessChangeRow>(),
     Rule::local::<v1::ReviewRow>(),

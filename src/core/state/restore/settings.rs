@@ -117,7 +117,8 @@ fn is_stricter(setting: Setting, value: u64, other: u64) -> bool {
         | Setting::AutoUpdate
         | Setting::ExpiryWarning
         | Setting::RecommendedRelease
-        | Setting::RegionalRouting => false,
+        | Setting::RegionalRouting
+        | Setting::SerialNumbers => false,
     }
 }
 

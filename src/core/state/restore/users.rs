@@ -35,7 +35,8 @@ impl Restorable for User {
                     .newer
                     .nodes_by_user(new.id)
                     .any(|node| merge.older.node(node.id).is_some());
-                let member = Self { role: UserRole::Member, access: Vec::new(), ..new };
+                let mut member = Self { role: UserRole::Member, access: Vec::new(), ..new };
+                member.close_if_guest();
                 (is_banned || has_old_node).then_some(member)
             }
             (older, newer) => {
@@ -83,6 +84,7 @@ fn narrowed(old: User, mut user: User, merge: &mut Merge<'_>) -> User {
         (is_demoted, "role reduced"),
         (!old.groups.is_subset(&user.groups), "removed from groups"),
         (has_lost_access, "temporary access ended"),
+        (user.ends_before(&old), "end date brought forward"),
         (old.provider_id != user.provider_id, "account replaced"),
     ];
     merge.revoked_if(&old, &changes);
@@ -95,6 +97,7 @@ fn narrowed(old: User, mut user: User, merge: &mut Merge<'_>) -> User {
         user.suspended_by.insert(SuspendedBy::Admin);
     }
     user.access.retain(|request: &AccessRequest| !is_open(request) || old.access.contains(request));
+    user.narrow_end_and_invitation(&old);
     if user.provider.is_empty() && old.provider.is_empty() {
         user.name = old.name;
     }

@@ -75,9 +75,11 @@ impl Authority {
             Entity::User(_)
             | Entity::Webhook(_)
             | Entity::Stream(_)
+            | Entity::Inventory(_)
             | Entity::JoinToken(_)
             | Entity::Approval(..)
             | Entity::Access(..)
+            | Entity::Guest(_)
             | Entity::Link(_) => Self::of_owner(None, []),
         })
     }

@@ -184,9 +184,11 @@ impl Caller {
             | Entity::AuthKey(_)
             | Entity::Webhook(_)
             | Entity::Stream(_)
+            | Entity::Inventory(_)
             | Entity::JoinToken(_)
             | Entity::Approval(..)
             | Entity::Access(..)
+            | Entity::Guest(_)
             | Entity::Link(_) => self.lack_for_credential(entity, states),
         }
     }

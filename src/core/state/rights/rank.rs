@@ -48,6 +48,7 @@ impl State {
             | Op::PruneNodes(_)
             | Op::PutScimGroup(_)
             | Op::PutScimUser(_)
+            | Op::SyncInventory(_)
             | Op::RefreshUser(_)
             | Op::UpdateLock(_) => Rank::Scoped,
             Op::FinishSignIn(sign_in) => sign_in.user.as_ref().map_or(Rank::Member, |account| {

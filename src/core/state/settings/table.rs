@@ -92,6 +92,9 @@ settings! {
     /// Clients use the nearest router of a subnet, instead of one primary router for all.
     RegionalRouting => regional_routing: Switch = false,
         "node.routes.regional", SettingsScope, Free, Keyed, MIN;
+    /// Clients that allow it report their serial numbers, by which inventories find them.
+    SerialNumbers => collects_serial_numbers: Switch = false,
+        "posture.collect_serial_numbers", SettingsScope, Free, Keyed, MAX;
     /// Maximum number of nodes per pre-auth key; 0 means no limit.
     NodesPerKey => nodes_per_key_max: Count = 0,
         "preauth_keys.max_nodes", SettingsScope, Maximum, Field, MIN;

@@ -73,7 +73,7 @@ footprints! {
     Tailnet => |_| 0;
     User => |user| fields!(user: name, display_name, email, picture_url, provider, provider_id,
         access, claimed_name, claimed_email, awaited_issuer, exact_email, former_emails,
-        former_accounts)
+        former_accounts, guest)
         + GROUPS_FACTOR * user.groups.heap_bytes();
 }
 
@@ -91,6 +91,7 @@ impl Footprint for Node {
             + approved.max(self.routes_as_written.heap_bytes())
             + COMPILED_ROUTE_BYTES * compiled
             + learned.map_or(0, |known| addresses(known.routes.len()) + known.domains.heap_bytes())
+            + self.serial_numbers.as_deref().map_or(0, Footprint::heap_bytes)
             + self.attributes.0.heap_bytes();
         bytes.next_multiple_of(NODE_BLOCK_BYTES)
     }

@@ -44,7 +44,7 @@ impl<K: Ord + Clone, V: Ord + Clone + Default> OrdMultimap<K, V> {
     }
 
     /// Moves a value from some keys to others. Both lists are sorted.
-    fn move_to_keys(&mut self, old: &[K], new: &[K], value: &V) {
+    pub(crate) fn move_to_keys(&mut self, old: &[K], new: &[K], value: &V) {
         for key in old.iter().filter(|key| new.binary_search(key).is_err()) {
             self.remove(key.clone(), value.clone());
         }
@@ -95,6 +95,8 @@ pub(crate) struct Index {
     /// Nodes for which [`offers_routes`] is true.
     pub(crate) offering_routes: OrdSet<NodeId>,
     pub(crate) with_router_priority: OrdSet<NodeId>,
+    /// Nodes with attributes from an inventory, which may be deleted.
+    pub(crate) nodes_by_inventory: OrdMultimap<String, NodeId>,
     /// Can have the IDs of deleted nodes.
     pub(crate) pending: OrdSet<NodeId>,
     pub(crate) node_by_key: OrdMap<NodeKey, NodeId>,

@@ -120,6 +120,7 @@ pub fn node(number: u8) -> Node {
         funnel_name: Box::default(),
         paths_version: PathsVersion::default(),
         has_predecessor: false,
+        serial_numbers: None,
         scheduled_expiry: None,
         expiry_is_chosen: false,
         ipv4: Some([100, 64, 0, number].into()),

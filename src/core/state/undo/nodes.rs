@@ -321,7 +321,7 @@ fn rights_to_create(state: &State, node: &Node) -> Rights {
     let routes_tailnet = node.approved_routes.iter().any(|route| state.is_tailnet_route(*route));
     [
         (Area::Routes, !node.approved_routes.is_empty()),
-        (Area::Posture, has(AttributeKind::Assigned)),
+        (Area::Posture, has(AttributeKind::Assigned) || has(AttributeKind::Synced)),
         (Area::Policy, has(AttributeKind::Capability) || routes_tailnet),
     ]
     .into_iter()

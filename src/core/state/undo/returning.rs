@@ -82,11 +82,12 @@ impl State {
 }
 
 impl User {
-    /// Returns the user without temporary access and without a pending link. Nothing checks a user
-    /// at the provider whose refresh token is gone, so that user must log in again.
+    /// Returns the user without temporary or guest access and without a pending link. Nothing checks
+    /// a user at the provider whose refresh token is gone, so that user must log in again.
     pub(crate) fn after_deletion(mut self, had_refresh_token: bool, now: Timestamp) -> Self {
         self.access.clear();
         self.awaited_issuer.clear();
+        self.close_if_guest();
         if had_refresh_token && self.is_confirmed() {
             self.grace_until = Some(now.saturating_add(LOGIN_GRACE));
         }

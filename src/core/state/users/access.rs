@@ -49,11 +49,13 @@ impl User {
     /// Returns the groups of the policy in which the user is for a limited time.
     pub fn temporary_groups(&self) -> impl Iterator<Item = &str> {
         let active = self.access.iter().filter(|request| request.state() == AccessState::Active);
-        active.map(|request| request.group.as_str())
+        active
+            .map(|request| request.group.as_str())
+            .chain(self.guest_groups().iter().map(String::as_str))
     }
 
     /// Returns the time at which the next request ends or is deleted.
-    pub(crate) fn next_access_change(&self) -> Option<Timestamp> {
+    pub(crate) fn next_request_change(&self) -> Option<Timestamp> {
         let ends = self.access.iter().map(|request| request.until_ms);
         ends.min().map(Timestamp::from_unix_ms)
     }
@@ -111,9 +113,10 @@ impl State {
         self.access_requests().find(|(_, request)| request.id == id)
     }
 
-    /// Returns the time at which the next request ends or is deleted.
+    /// Returns the time at which the next request ends or is deleted, or the next end date comes.
     pub fn next_access_change(&self) -> Option<Timestamp> {
-        self.users.requesters().next().map(|(at, _)| at)
+        let request = self.users.requesters().next().map(|(at, _)| at);
+        request.into_iter().chain(self.users.ending.get_min().map(|(at, _)| *at)).min()
     }
 
     /// Returns this state without the access that has expired by `now`; `None` if nothing is due.
@@ -125,6 +128,7 @@ impl State {
         for (_, user) in self.users.requesters().take_while(|(at, _)| *at <= now) {
             User::store(&mut state, user.id, Some(user.at(now)));
         }
+        state.suspend_ended_users(now);
         Some(state)
     }
 

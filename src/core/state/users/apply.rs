@@ -63,6 +63,9 @@ impl Txn<'_> {
         let user = self.existing_user(UserId(op.user_id))?;
         let role = UserRole::try_from(op.role)
             .map_err(|_| invalid(reason::role_number_unknown(op.role)))?;
+        if role != UserRole::Member {
+            user.refuse_if_guest()?;
+        }
         Ok(done(self.put_changed_user(User { role, ..user })))
     }
 

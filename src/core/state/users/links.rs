@@ -85,6 +85,7 @@ impl State {
     /// The account is invalid or barred, or its present user cannot be deleted without a decision.
     pub fn check_link(&self, user: &User, link: &UserLink) -> Result<(), Refusal> {
         let unable = |reason| Err(refuse(RefusalCode::Precondition, reason));
+        user.refuse_if_guest()?;
         if link.provider_id.is_empty() {
             names::check_text(&link.issuer)?;
             return match !link.issuer.is_empty() && user.email.is_empty() {
@@ -97,6 +98,7 @@ impl State {
         let Some(holder) = holder.filter(|holder| holder.id != user.id) else {
             return Ok(());
         };
+        holder.refuse_if_guest()?;
         if !holder.is_confirmed() {
             return unable(reason::link_target_suspended(holder.id));
         }

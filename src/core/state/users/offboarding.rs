@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use hydrascale_proto::state::v1::{
-    ConfirmSecret, DecideServiceHost, DeleteLogStream, DeleteNode, DeleteOauthClient,
-    DeleteWebhook, ExpireApiKey, ExpirePreAuthKey, OffboardUser, Refusal, RefusalCode,
-    RevokeNodeApproval, RevokeStolen, SetApprovedRoutes,
+    ConfirmSecret, DecideServiceHost, DeleteInventory, DeleteLogStream, DeleteNode,
+    DeleteOauthClient, DeleteWebhook, ExpireApiKey, ExpirePreAuthKey, OffboardUser, Refusal,
+    RefusalCode, RevokeNodeApproval, RevokeStolen, SetApprovedRoutes,
 };
 use hydrascale_types::{NodeId, UserId};
 
@@ -171,6 +171,8 @@ impl Txn<'_> {
             Entity::Client(id) => self.delete_oauth_client(&DeleteOauthClient { id }),
             Entity::Webhook(id) => self.delete_webhook(&DeleteWebhook { id }),
             Entity::Stream(name) => self.delete_log_stream(&DeleteLogStream { name }),
+            Entity::Inventory(name) => self.delete_inventory(&DeleteInventory { name }),
+            Entity::Guest(user) => self.end_guest_access(user),
             Entity::JoinToken(_) => {
                 self.edit_creation(entity, |row| row.ended = true);
                 Ok(done(0))
@@ -189,6 +191,7 @@ impl Txn<'_> {
             Approval::Attributes => {
                 let mut node = self.existing_node(NodeId(node_id))?;
                 node.attributes = node.attributes.reported();
+                self.withdraw_confirmation(&mut node);
                 self.put_node(node);
                 Ok(done(node_id))
             }

@@ -63,6 +63,10 @@ pub struct User {
     pub former_emails: Vec<String>,
     /// Provider IDs that the person has had, the oldest first. They give no rights.
     pub former_accounts: Vec<String>,
+    /// Set if the user is a guest. A user never becomes or ceases to be one.
+    pub guest: Option<v1::Guest>,
+    /// Time at which the user is suspended, or was.
+    pub end_date: Option<v1::EndDate>,
 }
 
 impl Codec for User {
@@ -89,6 +93,8 @@ impl Codec for User {
             exact_email: self.exact_email.clone(),
             former_emails: self.former_emails.clone(),
             former_accounts: self.former_accounts.clone(),
+            guest: self.guest.clone(),
+            end_date: self.end_date,
             denial: self.denial.into(),
             grace_until_ms: self.grace_until.map(|at| at.unix_ms()),
             groups: self.groups.iter().cloned().collect(),
@@ -113,6 +119,8 @@ impl Codec for User {
             exact_email: row.exact_email,
             former_emails: row.former_emails,
             former_accounts: row.former_accounts,
+            guest: row.guest,
+            end_date: row.end_date,
             denial: RefreshDenial::try_from(row.denial).map_err(|_| RowError::Field("denial"))?,
             grace_until: row.grace_until_ms.map(Timestamp::from_unix_ms),
             groups: row.groups.into_iter().collect(),
@@ -133,7 +141,8 @@ impl Storage for User {
         let old = row_bytes::<Self>(state.user(id).map(Arc::as_ref));
         let deadlines = &mut state.index.deadlines;
         deadlines.set(Deadline::Grace(id), row.as_ref().and_then(Self::must_log_in_by));
-        deadlines.set(Deadline::Access(id), row.as_ref().and_then(Self::next_access_change));
+        deadlines.set(Deadline::Access(id), row.as_ref().and_then(Self::next_request_change));
+        deadlines.set(Deadline::EndDate(id), row.as_ref().and_then(Self::end_deadline));
         state.users.set(id, row.map(Arc::new));
         old
     }

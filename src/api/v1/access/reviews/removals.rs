@@ -7,7 +7,9 @@ use hydrascale_api_types::NoBody;
 use hydrascale_api_types::reviews::{AppliedRemovals, OpenRemoval};
 use hydrascale_config::PolicyMode;
 use hydrascale_policy::explain::{Removal, Reviewed};
-use hydrascale_proto::state::v1::{AccessState, DecideAccess, ReviewItemRow, ReviewRow, SetPolicy};
+use hydrascale_proto::state::v1::{
+    AccessState, DecideAccess, ReviewItemRow, ReviewRow, SetEndDate, SetPolicy,
+};
 use hydrascale_state::{State, UserRole, awaits_removal};
 use hydrascale_syntax::hujson;
 use hydrascale_types::UserId;
@@ -99,6 +101,7 @@ fn step(
             (false, format!("remove {name} from {place} in line {} of the policy file", at.line))
         }
         Removal::Request(_) => (true, format!("revoke the temporary access of {name} to {source}")),
+        Removal::Guest => (true, format!("end the guest access of {name}")),
         Removal::Role if is_provided() => (
             false,
             format!("remove {name} from the group that gives the role, at the identity provider"),
@@ -145,6 +148,11 @@ pub(super) async fn apply(mut call: Call, [id]: Path<1>, _: NoBody) -> ApiResult
         let mut call = call.clone();
         call.extend_target(&step.text);
         let result = match step.action {
+            Some(Removal::Guest) => call
+                .propose(SetEndDate { user_id: step.user.0, at_ms: Some(0) })
+                .await
+                .map(drop)
+                .map_err(Into::into),
             Some(Removal::Request(id)) => {
                 let op =
                     DecideAccess { id, state: AccessState::Ended.into(), ..Default::default() };

@@ -177,6 +177,7 @@ fn basis_text(basis: ReviewBasis, source: &str) -> String {
         ReviewBasis::Rule => format!("covered by a rule for {source}"),
         ReviewBasis::PolicyGroup => format!("member of {source} in the policy"),
         ReviewBasis::ProviderGroup => format!("member of {source} at the identity provider"),
+        ReviewBasis::Guest => format!("guest, through {source}"),
         ReviewBasis::Temporary => format!("temporary member of {source}"),
         ReviewBasis::Role => {
             format!("has the role {}", source.rsplit(':').next().unwrap_or_default())

@@ -108,8 +108,11 @@ impl TestRunner<'_> {
         let prefixes = self.prefixes(&dst.resolved)?;
         let resolved = |term: &TermNo| self.terms.resolved(*term);
         let has_destination = dst.resolved.scope.nodes.intersection_test();
+        let nodes = &dst.resolved.scope.nodes;
+        let is_guest =
+            nodes.intersects(&self.table.guests) && nodes.without(&self.table.guests).is_empty();
         let reaches = |target: &Target| match target {
-            Target::Any => true,
+            Target::Any => !is_guest,
             Target::Term(term) => resolved(term).is_some_and(|term| {
                 term.matched_nodes().any(&has_destination)
                     || prefixes.iter().any(|prefix| term.scope.overlaps(self.table, prefix))

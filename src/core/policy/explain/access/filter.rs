@@ -135,7 +135,8 @@ impl<'a> Subject<'a> {
             return selector == Selector::Any || owner.matches(&selector, names, users);
         }
         self.selector.as_ref() == Some(&selector)
-            || !self.absent.is_empty() && includes_everyone(&selector, names, self.state)
+            || self.absent.iter().any(|id| users.user(*id).is_none_or(|user| !user.is_guest()))
+                && includes_everyone(&selector, names, self.state)
             || named_users(&selector, names, users).iter().any(|user| self.absent.contains(user))
     }
 }

@@ -152,7 +152,7 @@ impl<'a> HostResolver<'a> {
                 let addresses = routed.union(&self.services(destination.selector));
                 Hosts { nodes: self.matched_nodes(term), addresses }
             }
-            None => self.all(),
+            None => Hosts { nodes: self.nodes.without(&self.engine.table.guests), ..self.all() },
         }
     }
 

@@ -54,7 +54,7 @@ fn joined(members: &[Text]) -> Vec<u8> {
 
 /// A posture keeps its meaning when an edit moves it to another line.
 fn without_positions(posture: &Posture) -> Posture {
-    let mut posture = posture.clone();
+    let mut posture = Posture { conditions: posture.conditions.clone(), alert: None };
     for condition in &mut posture.conditions {
         condition.at = Position::default();
     }

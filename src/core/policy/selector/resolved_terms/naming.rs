@@ -18,8 +18,7 @@ pub(super) fn named_nodes(selector: &Selector, names: &Names, table: &NodeTable)
         return NodeSet::of(table.tagged(tag).iter().copied());
     }
     if let Selector::Any | Selector::Auto(Autogroup::Member | Autogroup::Tagged) = selector {
-        let named =
-            table.iter().filter(|(_, node)| names_node(selector, node, names, &table.users));
+        let named = table.iter().filter(|(_, node)| names_node(selector, node, names, table));
         return NodeSet::of(named.map(|(index, _)| index));
     }
     let users = named_users(selector, names, &table.users).into_iter();
@@ -31,12 +30,13 @@ pub(super) fn names_node(
     selector: &Selector,
     node: &PolicyNode,
     names: &Names,
-    users: &PolicyUsers,
+    table: &NodeTable,
 ) -> bool {
+    let users = &table.users;
     match selector {
-        Selector::Any => is_outside(node),
+        Selector::Any => is_outside(node) && !table.is_guest(node),
         Selector::Tag(tag) => node.tags.contains(tag),
-        Selector::Auto(Autogroup::Member) => !node.is_tagged(),
+        Selector::Auto(Autogroup::Member) => !node.is_tagged() && !table.is_guest(node),
         Selector::Auto(Autogroup::Tagged) => node.is_tagged(),
         Selector::User(_) | Selector::Domain(_) | Selector::Group(_) | Selector::Auto(_) => {
             let user = node.owner.and_then(|owner| users.user(owner));

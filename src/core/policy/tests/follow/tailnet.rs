@@ -21,6 +21,7 @@ pub(super) const ROUTES: [&str; 6] =
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
     AddUser,
+    Invite(u8, u8),
     RemoveUser(usize),
     RenameUser(usize),
     AddNode { owner: usize, tags: u8, routes: u8 },
@@ -46,29 +47,30 @@ pub(crate) enum Step {
 pub(super) fn step() -> impl Strategy<Value = Step> {
     let node = || 0..NODES_MAX;
     prop_oneof![
-        1 => Just(Step::AddUser),
-        1 => node().prop_map(Step::RemoveUser),
-        1 => node().prop_map(Step::RenameUser),
-        6 => (node(), 0..8_u8, any::<u8>())
-            .prop_map(|(owner, tags, routes)| Step::AddNode { owner, tags, routes }),
-        4 => node().prop_map(Step::RemoveNode),
-        4 => (node(), 0..4_u8).prop_map(|(node, tags)| Step::Retag(node, tags)),
-        2 => (node(), any::<u8>()).prop_map(|(node, routes)| Step::Advertise(node, routes)),
-        2 => (node(), any::<u8>()).prop_map(|(node, routes)| Step::Approve(node, routes)),
-        2 => node().prop_map(Step::Open),
-        1 => node().prop_map(Step::Close),
-        1 => (0..POLICIES.len()).prop_map(Step::SetPolicy),
-        8 => (any::<usize>(), 0..32_usize)
-            .prop_map(|(rule, position)| Step::EditRule(rule, position)),
-        2 => (node(), 0..4_i32).prop_map(|(user, role)| Step::SetRole(user, role)),
-        2 => (0..2_u8, 0..3_u8).prop_map(|(subject, group)| Step::SetGroup(subject, group)),
-        2 => (node(), prop::bool::weighted(0.3)).prop_map(|(user, on)| Step::Suspend(user, on)),
-        1 => prop::bool::weighted(0.3).prop_map(Step::RequireApproval),
-        2 => Just(Step::ApproveDevice),
-        1 => (0..4_u8).prop_map(Step::Readdress),
-        1 => node().prop_map(Step::Report),
-        2 => (node(), any::<bool>()).prop_map(|(node, linux)| Step::Reinstall(node, linux)),
-    ]
+            1 => Just(Step::AddUser),
+    1 => (0..2_u8, 0..4_u8).prop_map(|(guest, groups)| Step::Invite(guest, groups)),
+            1 => node().prop_map(Step::RemoveUser),
+            1 => node().prop_map(Step::RenameUser),
+            6 => (node(), 0..8_u8, any::<u8>())
+                .prop_map(|(owner, tags, routes)| Step::AddNode { owner, tags, routes }),
+            4 => node().prop_map(Step::RemoveNode),
+            4 => (node(), 0..4_u8).prop_map(|(node, tags)| Step::Retag(node, tags)),
+            2 => (node(), any::<u8>()).prop_map(|(node, routes)| Step::Advertise(node, routes)),
+            2 => (node(), any::<u8>()).prop_map(|(node, routes)| Step::Approve(node, routes)),
+            2 => node().prop_map(Step::Open),
+            1 => node().prop_map(Step::Close),
+            1 => (0..POLICIES.len()).prop_map(Step::SetPolicy),
+            8 => (any::<usize>(), 0..32_usize)
+                .prop_map(|(rule, position)| Step::EditRule(rule, position)),
+            2 => (node(), 0..4_i32).prop_map(|(user, role)| Step::SetRole(user, role)),
+            2 => (0..2_u8, 0..3_u8).prop_map(|(subject, group)| Step::SetGroup(subject, group)),
+            2 => (node(), prop::bool::weighted(0.3)).prop_map(|(user, on)| Step::Suspend(user, on)),
+            1 => prop::bool::weighted(0.3).prop_map(Step::RequireApproval),
+            2 => Just(Step::ApproveDevice),
+            1 => (0..4_u8).prop_map(Step::Readdress),
+            1 => node().prop_map(Step::Report),
+            2 => (node(), any::<bool>()).prop_map(|(node, linux)| Step::Reinstall(node, linux)),
+        ]
 }
 
 fn chosen<'a>(all: &[&'a str], mask: u8) -> Vec<&'a str> {
@@ -153,6 +155,7 @@ impl RandomTailnet {
             Step::SetPolicy(number) => Some(op::set_policy(POLICIES[number])),
             Step::EditRule(..) => Some(op::set_policy(&self.edited_policy.text())),
             Step::AddUser => self.new_user(),
+            Step::Invite(guest, groups) => Some(invitation(guest, groups)),
             Step::RemoveUser(number) => user(number).map(destroy),
             Step::RenameUser(number) => {
                 user(number).map(|user| op::rename_user(user, &self.name()))
@@ -235,6 +238,15 @@ impl RandomTailnet {
             }),
         ]
     }
+}
+
+fn invitation(guest: u8, groups: u8) -> Op {
+    Op::InviteGuest(v1::InviteGuest {
+        email: format!("guest{guest}@one.example"),
+        groups: chosen(&["group:a", "group:b"], groups).into_iter().map(str::to_owned).collect(),
+        duration_ms: 86_400_000,
+        invitation_hash: testing::key(guest),
+    })
 }
 
 fn destroy(user_id: u64) -> Op {

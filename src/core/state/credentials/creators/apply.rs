@@ -158,10 +158,13 @@ impl Txn<'_> {
         }
     }
 
-    /// Deletes the rows of the access and the link that a user had in `old`, and no longer has.
+    /// Deletes the rows of the access, the invitation and the link that a user had in `old`, and no longer has.
     pub(crate) fn forget_lost_by(&mut self, old: &User) {
         for request in &old.access {
             self.forget(Entity::Access(old.id, request.id));
+        }
+        if old.is_guest() {
+            self.forget(Entity::Guest(old.id));
         }
         if old.revocable_link().is_some() {
             self.forget(Entity::Link(old.id));
@@ -241,9 +244,11 @@ impl Txn<'_> {
             Entity::User(_)
             | Entity::Webhook(_)
             | Entity::Stream(_)
+            | Entity::Inventory(_)
             | Entity::JoinToken(_)
             | Entity::Approval(..)
             | Entity::Access(..)
+            | Entity::Guest(_)
             | Entity::Link(_) => {
                 return None;
             }

@@ -90,8 +90,8 @@ impl Txn<'_> {
                     ..Default::default()
                 })?;
             }
-            // Its secret belongs to the receiver.
-            Entity::Stream(_) => {}
+            // Their secrets belong to the other server.
+            Entity::Stream(_) | Entity::Inventory(_) => {}
             Entity::AuthKey(id) => {
                 let key = PreAuthKey::clone(self.state.pre_auth_key(*id).ok_or_else(refused)?);
                 let lacks_tags = self.authority().tags().is_some()
@@ -119,6 +119,7 @@ impl Txn<'_> {
             | Entity::Node(_)
             | Entity::Approval(..)
             | Entity::Access(..)
+            | Entity::Guest(_)
             | Entity::Link(_) => return Err(refused()),
         }
         self.record_replacement(credential);
@@ -139,6 +140,7 @@ fn issued(op: &Op, done: &Done) -> Option<Entity> {
         }
         Op::CreateWebhook(_) => Some(Entity::Webhook(done.id)),
         Op::PutLogStream(put) => Some(Entity::Stream(put.name.clone())),
+        Op::PutInventory(put) => Some(Entity::Inventory(put.name.clone())),
         Op::RecordJoinToken(token) => Some(Entity::JoinToken(token.id.clone())),
         Op::TakeOverCredential(take_over) => take_over.credential.parse().ok(),
         _ => None,
@@ -146,5 +148,11 @@ fn issued(op: &Op, done: &Done) -> Option<Entity> {
 }
 
 const fn is_replacement(op: &Op) -> bool {
-    matches!(op, Op::RotateClientSecret(_) | Op::TakeOverCredential(_) | Op::PutLogStream(_))
+    matches!(
+        op,
+        Op::RotateClientSecret(_)
+            | Op::TakeOverCredential(_)
+            | Op::PutLogStream(_)
+            | Op::PutInventory(_)
+    )
 }

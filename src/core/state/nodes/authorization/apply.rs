@@ -7,13 +7,12 @@ use hydrascale_types::{NodeId, UserId};
 
 use crate::apply::result::{OpResult, done, invalid, refuse};
 use crate::apply::txn::Txn;
-use crate::{Approval, Entity, Node, SuspendedBy, reason};
+use crate::{Approval, Entity, Node, SuspendedBy, User, reason};
 
 impl Txn<'_> {
     pub(crate) fn set_user_suspended(&mut self, op: &SetUserSuspended) -> OpResult {
-        let id = UserId(op.user_id);
-        let mut user = self.existing_user(id)?;
-        if op.by() == SuspendedBy::Unspecified {
+        let mut user = self.existing_user(UserId(op.user_id))?;
+        if matches!(op.by(), SuspendedBy::Unspecified | SuspendedBy::EndDate) {
             return Err(invalid(reason::suspension_source_unknown()));
         }
         if op.suspended {
@@ -21,14 +20,19 @@ impl Txn<'_> {
         } else {
             user.suspended_by.remove(&op.by());
         }
-        let nodes = self.state.nodes_by_user(id);
+        Ok(done(self.put_user_with_nodes(user)))
+    }
+
+    /// Stores a user whose suspension may have changed, and passes that on to the user's nodes.
+    pub(crate) fn put_user_with_nodes(&mut self, user: User) -> u64 {
+        let nodes = self.state.nodes_by_user(user.id);
         let outdated: Vec<NodeId> = nodes
             .filter(|node| node.owner_suspended != user.is_suspended())
             .map(|node| node.id)
             .collect();
-        self.put_changed_user(user);
+        let id = self.put_changed_user(user);
         self.follow_suspension(outdated);
-        Ok(done(id.0))
+        id
     }
 
     /// Refuses a login of a suspended user.

@@ -144,6 +144,7 @@ impl Txn<'_> {
         reason: &str,
         duration_ms: u64,
     ) -> Result<(User, u64), Refusal> {
+        user.refuse_if_guest()?;
         if reason.trim().is_empty() {
             return Err(invalid(reason::access_reason_missing()));
         }

@@ -19,6 +19,11 @@ impl Txn<'_> {
             .map(UserRole::try_from)
             .transpose()
             .map_err(|_| invalid(reason::role_unknown()))?;
+        if op.guest.is_some()
+            || self.state.user_by_provider_id(&op.provider_id).is_some_and(|user| user.is_guest())
+        {
+            return self.sync_guest(op);
+        }
         let old = match self.state.user_by_provider_id(&op.provider_id) {
             Some(user) => (**user).clone(),
             None => self.user_for_first_login(op)?,
@@ -89,6 +94,9 @@ impl Txn<'_> {
         let provider_id = op.provider_id.as_str();
         let awaiting = self.state.user_awaiting(provider_id, &op.email).cloned();
         check_account(&self.state, provider_id, awaiting.as_ref())?;
+        if self.state.invited_guest(&op.email).is_some() {
+            return Err(refuse(RefusalCode::Precondition, reason::invitation_not_accepted()));
+        }
         if let Some(user) = self.state.imported_user(provider_id, &op.email).cloned() {
             return Ok(User { provider_id: provider_id.to_owned(), ..user });
         }
@@ -174,7 +182,7 @@ pub(crate) fn check_account(
 
 /// Returns true for an address that a policy cannot take for a user name, a provider ID or, after
 /// conversion to lower case, an address in another domain.
-fn is_email(text: &str) -> bool {
+pub(crate) fn is_email(text: &str) -> bool {
     let (local, domain) = text.split_once('@').unwrap_or_default();
     let is_domain = !domain.is_empty() && domain.is_ascii() && !domain.contains('@');
     is_domain && !local.is_empty() && !text.contains([':', ' ']) && names::check_text(text).is_ok()

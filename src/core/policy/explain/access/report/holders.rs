@@ -162,19 +162,21 @@ impl<'a> Holders<'a> {
     /// Returns the selected users in one entry of the requesters of a group.
     fn requesters(&self, party: &str) -> Vec<UserId> {
         if let Some(user) = user_of_party(party) {
-            return Vec::from_iter(self.users.get(&user).copied());
+            let user = self.users.get(&user).filter(|id| !is_guest(&self.engine.table.users, **id));
+            return Vec::from_iter(user.copied());
         }
         let selector = self.engine.document().names.parse_selector(party);
-        selector
-            .map(|selector| self.people(&selector, &self.engine.table.users))
-            .unwrap_or_default()
+        let users = &self.engine.table.users;
+        let mut people = selector.map(|selector| self.people(&selector, users)).unwrap_or_default();
+        people.retain(|id| !is_guest(users, *id));
+        people
     }
 
     /// Returns the selected users whose next node a selector would include.
     fn people(&self, selector: &Selector, users: &PolicyUsers) -> Vec<UserId> {
         let names = &self.engine.document().names;
         let mut people = match includes_everyone(selector, names, self.state) {
-            true => Vec::from_iter(self.users.iter().copied()),
+            true => Vec::from_iter(self.users.iter().copied().filter(|id| !is_guest(users, *id))),
             false => named_users(selector, names, users),
         };
         // Names that match no user are looked up too.
@@ -210,7 +212,11 @@ fn users_and_nodes(
     (users, NodeSet::of(nodes).intersection(active))
 }
 
-/// Returns true if a selector would include the next node of every user.
+fn is_guest(users: &PolicyUsers, id: UserId) -> bool {
+    users.user(id).is_some_and(|user| user.is_guest())
+}
+
+/// Returns true if a selector would include the next node of every user who is no guest.
 pub(crate) fn includes_everyone(selector: &Selector, names: &Names, state: &State) -> bool {
     let pool = state.tailnet().and_then(|tailnet| tailnet.settings.ipv4_prefix);
     let covers_pool = pool.is_some_and(|pool| {

@@ -41,6 +41,8 @@ pub enum Removal {
     Name(Position),
     /// Revokes the temporary access with this ID.
     Request(u64),
+    /// Ends all access of a guest.
+    Guest,
     /// Makes the user a member.
     Role,
     /// The identity provider must remove the user from a group.
@@ -196,6 +198,7 @@ impl<'a> Reviewed<'a> {
             |token: &&Text| self.engine.table.users.only_named(&token.text) == Some(user.id);
         match self.basis(source, user.id) {
             ReviewBasis::Role => vec![Removal::Role],
+            ReviewBasis::Guest => vec![Removal::Guest],
             ReviewBasis::ProviderGroup => vec![Removal::ProviderGroup],
             ReviewBasis::PolicyGroup | ReviewBasis::Temporary => {
                 let listed =
@@ -226,6 +229,7 @@ impl<'a> Reviewed<'a> {
         let is_role = source.starts_with("role:")
             || matches!(Selector::parse(source), Ok(Selector::Auto(Autogroup::Role(_))));
         match member {
+            _ if self.state.user(user).is_some_and(|user| user.is_guest()) => ReviewBasis::Guest,
             Some(MemberSource::Policy) => ReviewBasis::PolicyGroup,
             Some(MemberSource::Provider) => ReviewBasis::ProviderGroup,
             Some(MemberSource::Request(_)) => ReviewBasis::Temporary,

@@ -238,6 +238,17 @@ impl<'a> Rows<'a> {
         source: &Selector,
         membership: &Membership,
     ) {
+        if let Some(user) = self.user(holder).filter(|user| user.is_guest()) {
+            row.access = Tenure::Guest;
+            row.until = user.ends_at();
+            row.approvers.extend(
+                user.guest
+                    .iter()
+                    .map(|guest| guest.inviter.clone())
+                    .filter(|name| !name.is_empty()),
+            );
+            return;
+        }
         let (Some(user), Selector::Group(name)) = (self.user(holder), source) else {
             return;
         };

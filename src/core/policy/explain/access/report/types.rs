@@ -63,7 +63,7 @@ pub struct ReportRow {
     pub notes: Vec<String>,
     /// Approver of temporary access, or the declared approvers of requestable access.
     pub approvers: Vec<String>,
-    /// End of temporary access.
+    /// End of temporary or guest access.
     pub until: Option<Timestamp>,
     /// What the connection logs tell, if the report has read them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -106,6 +106,8 @@ pub enum Tenure {
     Temporary,
     /// The user does not have it, but may request it.
     Requestable,
+    /// As a guest, until the end date.
+    Guest,
 }
 
 /// Reason why there is no report.

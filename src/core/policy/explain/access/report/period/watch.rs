@@ -253,7 +253,7 @@ impl<'a> Watch<'a> {
                     self.sources.iter().filter_map(|term| named_term(engine, *term));
                 table.owned(*id).iter().copied().any(matches)
                     || selectors.any(|(selector, _)| {
-                        includes_everyone(selector, names, replay.state())
+                        !user.is_guest() && includes_everyone(selector, names, replay.state())
                             || Owner::User(user).matches_now(selector, names, &table.users)
                     })
             }),
