@@ -17,6 +17,7 @@ mod examples;
 mod files;
 mod forms;
 mod guesses;
+mod guests;
 mod guides;
 mod headscale;
 mod help;

@@ -19,8 +19,8 @@ use super::{call, serve, serve_router};
 const POLICY: &str = r#"{"groups": {"group:prod": []}, "tagOwners": {"tag:ci": [], "tag:router": []},
     "grants": [{"src": ["alice@"], "dst": ["10.1.0.0/16"], "ip": ["443"]}]}"#;
 
-/// Commands that concern the cluster or this host, wait for a browser, a client or a receiver, or
-/// send raw requests.
+/// Commands that concern the cluster or this host, wait for a browser, a client, a provider or a
+/// receiver, or send raw requests.
 const OTHER_COMMANDS: &[&str] = &[
     "agent",
     "api ",
@@ -38,6 +38,7 @@ const OTHER_COMMANDS: &[&str] = &[
     "generate",
     "import",
     "ingress",
+    "inventories sync",
     "login",
     "logout",
     "oidc remove",

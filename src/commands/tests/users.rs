@@ -10,7 +10,7 @@ use hydrascale_state::testing::op;
 use serde_json::{Value, json};
 
 use super::dry_run::terminal::Terminal;
-use super::examples::{office, run};
+use super::examples::run;
 use super::forms::Replica;
 use super::{call, serve};
 
@@ -117,17 +117,4 @@ fn a_terminal_offers_the_link_once_unless_somebody_has_the_address() {
     let line = "hydrascale users create carol --email ann@example.com";
     Terminal::run(&replica, line).expect_result("Created user");
     assert!(!awaits_link(&replica, "carol"));
-}
-
-#[test]
-fn a_second_invitation_keeps_what_it_does_not_name() {
-    let replica = Replica::start(async |socket| serve(office().await, socket));
-    let invite = |flags: &str| {
-        let line = format!("users invite carl@partner.example {flags} -o json");
-        let mut answer: Value = run(&replica, &line).unwrap().parse().unwrap();
-        (answer["user"]["guest"]["groups"].to_string(), answer["user"]["endsAt"].take())
-    };
-    let first = invite("--group group:prod --for 200d");
-    assert_eq!(invite(""), first);
-    assert_eq!(invite("--no-groups"), ("[]".to_owned(), first.1));
 }

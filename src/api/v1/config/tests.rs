@@ -207,7 +207,8 @@ async fn a_caller_needs_to_write_what_changes_and_to_read_the_rest() {
             .ok("POST", "/apikey/scoped", json!({"scopes": scopes, "lifetimeMs": 60_000}))
             .await;
         let bearer = format!("Bearer {}", key["apiKey"].as_str().unwrap());
-        let body = json!({"config": {"policy": policy, "dns": records(&["a"])}});
+        let body =
+            json!({"config": {"policy": policy, "dns": records(&["a"])}, "file": "tailnet.yaml"});
         let (response, body) = tailnet
             .send(Access::ApiKey, "POST", "/config", &[("authorization", &bearer)], Some(body))
             .await;
