@@ -46,7 +46,7 @@ pub struct ProviderClient {
 }
 
 enum Answer {
-    Json(Value),
+    Body(Vec<u8>),
     Unauthorized,
     /// The provider asks for a pause, and may say how long.
     Busy(StatusCode, Option<Duration>),
@@ -150,7 +150,7 @@ impl ProviderClient {
             let request = http_client::request(Method::GET, &url)
                 .header(AUTHORIZATION, format!("Bearer {}", *bearer));
             match self.send(&url, request, String::new(), now).await? {
-                Answer::Json(body) => {
+                Answer::Body(body) => {
                     *token = Some(bearer);
                     let page = self.provider.read_page(&self.source.url, number, &body);
                     return page.ok_or_else(|| {
@@ -194,10 +194,12 @@ impl ProviderClient {
         let answer =
             self.send(url, request, form.query().unwrap_or_default().to_owned(), now).await;
         match answer.map_err(|reason| format!("no token: {reason}"))? {
-            Answer::Json(body) => body["access_token"]
-                .as_str()
-                .map(|token| token.to_owned().into())
-                .ok_or_else(|| "the answer has no access token".to_owned()),
+            Answer::Body(body) => {
+                serde_json::from_slice::<Value>(&body).unwrap_or_default()["access_token"]
+                    .as_str()
+                    .map(|token| token.to_owned().into())
+                    .ok_or_else(|| "the answer has no access token".to_owned())
+            }
             Answer::Unauthorized => {
                 Err("the provider refuses the client ID or the secret (401)".to_owned())
             }
@@ -222,9 +224,7 @@ impl ProviderClient {
             .map_err(|_| format!("no answer within {REQUEST_TIMEOUT:?}"))?
             .map_err(|error| error.to_string())?;
         match reply.status {
-            StatusCode::OK => serde_json::from_slice(&body)
-                .map(Answer::Json)
-                .map_err(|_| "the answer is not JSON: check the URL".to_owned()),
+            StatusCode::OK => Ok(Answer::Body(body)),
             StatusCode::UNAUTHORIZED => Ok(Answer::Unauthorized),
             StatusCode::FORBIDDEN => {
                 Err("the credentials lack the permission to read devices (403)".to_owned())

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use hydrascale_state::inventories::Device;
+use serde::Deserialize;
 use serde_json::Value;
 
 /// Number of devices in a page. Jamf Pro allows 2,000, and Microsoft Graph 1,000.
@@ -88,94 +89,121 @@ impl Provider {
     }
 
     /// Reads the page with this number; `None` if the body is no list of devices.
-    pub(super) fn read_page(self, base: &str, number: usize, body: &Value) -> Option<Page> {
-        let records = body[match self {
-            Self::Intune => "value",
-            Self::JamfPro => "results",
-            Self::Fleet => "hosts",
-        }]
-        .as_array()?;
-        let next = match self {
-            Self::Intune => body["@odata.nextLink"].as_str().map(str::to_owned),
-            Self::JamfPro | Self::Fleet => {
-                (records.len() >= PAGE_DEVICES).then(|| self.page_url(base, number + 1))
+    pub(super) fn read_page(self, base: &str, number: usize, body: &[u8]) -> Option<Page> {
+        let following = |count| (count >= PAGE_DEVICES).then(|| self.page_url(base, number + 1));
+        let json = || serde_json::from_slice::<Value>(body).ok();
+        Some(match self {
+            Self::Intune => {
+                let page = json()?;
+                Page {
+                    devices: page["value"].as_array()?.iter().map(intune_device).collect(),
+                    next: page["@odata.nextLink"].as_str().map(str::to_owned),
+                }
             }
-        };
-        Some(Page {
-            devices: records.iter().filter_map(|record| self.device(record)).collect(),
-            next,
+            Self::JamfPro => {
+                let devices =
+                    Vec::from_iter(json()?["results"].as_array()?.iter().map(jamf_device));
+                Page { next: following(devices.len()), devices }
+            }
+            Self::Fleet => {
+                let FleetPage { hosts } = serde_json::from_slice(body).ok()?;
+                Page {
+                    next: following(hosts.len()),
+                    devices: hosts.into_iter().filter_map(fleet_device).collect(),
+                }
+            }
         })
     }
+}
 
-    fn device(self, record: &Value) -> Option<(String, Device)> {
-        let text = |path: &str| {
-            record
-                .pointer(path)
-                .and_then(Value::as_str)
-                .map(str::trim)
-                .unwrap_or_default()
-                .to_owned()
-        };
-        let (serial_number, seen, mut users, attributes) = match self {
-            Self::Intune => (
-                text("/serialNumber"),
-                text("/lastSyncDateTime"),
-                vec![text("/userPrincipalName"), text("/emailAddress")],
-                INTUNE_FIELDS
-                    .iter()
-                    .map(|field| (format!("intune:{field}"), record[field].clone()))
-                    .collect(),
-            ),
-            Self::JamfPro => (
-                text("/hardware/serialNumber"),
-                text("/general/reportDate"),
-                // A user name counts only without an address, because people can often choose theirs.
-                vec![
-                    Some(text("/userAndLocation/email"))
-                        .filter(|email| !email.is_empty())
-                        .unwrap_or_else(|| text("/userAndLocation/username")),
-                ],
-                JAMF_FIELDS
-                    .iter()
-                    .map(|(name, path)| {
-                        (
-                            format!("jamfPro:{name}"),
-                            record.pointer(path).cloned().unwrap_or_default(),
-                        )
-                    })
-                    .collect(),
-            ),
-            // Fleet also lists the devices that were bought, and have not enrolled yet.
-            Self::Fleet
-                if text("/mdm/enrollment_status") == "Pending"
-                    && text("/osquery_version").is_empty() =>
-            {
-                return None;
-            }
-            Self::Fleet => (
-                text("/hardware_serial"),
-                text("/seen_time"),
-                fleet_users(record),
-                fleet_attributes(record),
-            ),
-        };
-        users.retain(|user| !user.is_empty());
-        Some((seen, Device { serial_number, users, attributes }))
+fn text(record: &Value, path: &str) -> Option<String> {
+    let text = record.pointer(path)?.as_str()?.trim();
+    (!text.is_empty()).then(|| text.to_owned())
+}
+
+fn intune_device(record: &Value) -> (String, Device) {
+    let attribute = |field: &&str| (format!("intune:{field}"), record[field].clone());
+    let device = Device {
+        serial_number: text(record, "/serialNumber").unwrap_or_default(),
+        users: ["/userPrincipalName", "/emailAddress"]
+            .iter()
+            .filter_map(|path| text(record, path))
+            .collect(),
+        attributes: INTUNE_FIELDS.iter().map(attribute).collect(),
+    };
+    (text(record, "/lastSyncDateTime").unwrap_or_default(), device)
+}
+
+fn jamf_device(record: &Value) -> (String, Device) {
+    let attribute = |(name, path): &(&str, &str)| {
+        (format!("jamfPro:{name}"), record.pointer(path).cloned().unwrap_or_default())
+    };
+    // A user name counts only without an address, because people can often choose theirs.
+    let user = text(record, "/userAndLocation/email")
+        .or_else(|| text(record, "/userAndLocation/username"));
+    let device = Device {
+        serial_number: text(record, "/hardware/serialNumber").unwrap_or_default(),
+        users: Vec::from_iter(user),
+        attributes: JAMF_FIELDS.iter().map(attribute).collect(),
+    };
+    (text(record, "/general/reportDate").unwrap_or_default(), device)
+}
+
+/// Fleet cannot select fields, and repeats each policy for each host. So only these parts are kept.
+#[derive(Deserialize)]
+struct FleetPage {
+    hosts: Vec<FleetHost>,
+}
+
+#[derive(Deserialize)]
+struct FleetHost {
+    hardware_serial: Option<String>,
+    seen_time: Option<String>,
+    osquery_version: Option<String>,
+    mdm: Option<FleetEnrollment>,
+    device_mapping: Option<Vec<FleetUser>>,
+    policies: Option<Vec<FleetPolicy>>,
+}
+
+#[derive(Deserialize)]
+struct FleetEnrollment {
+    enrollment_status: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct FleetUser {
+    email: Option<String>,
+    source: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct FleetPolicy {
+    description: Option<String>,
+    response: Option<String>,
+}
+
+fn fleet_device(host: FleetHost) -> Option<(String, Device)> {
+    // Fleet also lists the devices that were bought, and have not enrolled yet.
+    let is_pending = host.mdm.and_then(|mdm| mdm.enrollment_status).as_deref() == Some("Pending");
+    if is_pending && host.osquery_version.unwrap_or_default().is_empty() {
+        return None;
     }
+    // The addresses of browser profiles are only observed, not assigned.
+    let users = host.device_mapping.into_iter().flatten();
+    let assigned = users.filter(|user| user.source.as_deref() != Some("google_chrome_profiles"));
+    let device = Device {
+        serial_number: host.hardware_serial?,
+        users: assigned.filter_map(|user| user.email).filter(|email| !email.is_empty()).collect(),
+        attributes: fleet_attributes(&host.policies.unwrap_or_default()),
+    };
+    Some((host.seen_time.unwrap_or_default(), device))
 }
 
-/// Returns the assigned addresses. Those of browser profiles are only observed.
-fn fleet_users(host: &Value) -> Vec<String> {
-    let mappings = host["device_mapping"].as_array().into_iter().flatten();
-    let assigned = mappings.filter(|mapping| mapping["source"] != "google_chrome_profiles");
-    assigned.filter_map(|mapping| mapping["email"].as_str().map(str::to_owned)).collect()
-}
-
-fn fleet_attributes(host: &Value) -> BTreeMap<String, Value> {
+fn fleet_attributes(policies: &[FleetPolicy]) -> BTreeMap<String, Value> {
     let mut attributes = BTreeMap::from([("fleet:present".to_owned(), Value::Bool(true))]);
-    for policy in host["policies"].as_array().into_iter().flatten() {
+    for policy in policies {
         let Some((_, rest)) =
-            policy["description"].as_str().and_then(|text| text.split_once(FLEET_MARK))
+            policy.description.as_ref().and_then(|text| text.split_once(FLEET_MARK))
         else {
             continue;
         };
@@ -187,7 +215,7 @@ fn fleet_attributes(host: &Value) -> BTreeMap<String, Value> {
             // Of several policies with one name, all must pass.
             let value =
                 attributes.entry(format!("fleetPolicy:{name}")).or_insert(Value::Bool(true));
-            *value = Value::Bool(*value == true && policy["response"] == "pass");
+            *value = Value::Bool(*value == true && policy.response.as_deref() == Some("pass"));
         }
     }
     attributes

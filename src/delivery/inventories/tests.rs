@@ -185,3 +185,17 @@ async fn the_poller_follows_fleet_and_keeps_attributes_through_an_outage_and_an_
     poll((200, json!({"hosts": []})), 1).await;
     wait_until(&cluster, |state| is_encrypted(state).is_none()).await;
 }
+
+#[test]
+fn fleet_gives_only_assigned_users_and_enrolled_hosts() {
+    let users = json!([{"email": "ann@example.com", "source": "custom"}, {"email": "eve@example.com", "source": "google_chrome_profiles"}]);
+    let page = json!({"hosts": [
+        {"hardware_serial": "C02AB1", "device_mapping": users, "policies": null, "mdm": {"enrollment_status": null}},
+        {"hardware_serial": "C02AB2", "osquery_version": "", "mdm": {"enrollment_status": "Pending"}},
+    ]});
+    let devices = Provider::Fleet.read_page("", 0, page.to_string().as_bytes()).unwrap().devices;
+    assert_eq!(
+        Vec::from_iter(devices.into_iter().map(|(_, device)| device.users)),
+        [["ann@example.com"]]
+    );
+}
