@@ -107,10 +107,13 @@ const CASES = {
     await admin.click('Add split domain');
     await admin.fill('Domain', 'managed.example.com');
     await admin.fill('Addresses', FIRST);
-    await admin.click('Add split domain');
-    await admin.see('the next apply may revert it');
-    assert.equal((await dns(admin)).splitDNS['managed.example.com'], undefined);
-    await admin.confirm('Apply');
+    await admin.answerQuestions(async () => {
+      await admin.click('Add split domain');
+      await admin.see('the next apply may revert it');
+      assert.equal((await dns(admin)).splitDNS['managed.example.com'], undefined);
+    });
+    await admin.page.getByRole('button', { name: 'Apply', exact: true }).click();
+    await admin.page.locator('dialog').first().waitFor({ state: 'detached' });
     assert.deepEqual(addresses((await dns(admin)).splitDNS['managed.example.com']), [FIRST]);
     await mark('');
     await admin.seeNo('manages DNS');

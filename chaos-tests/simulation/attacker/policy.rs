@@ -49,7 +49,7 @@ pub(super) fn generate(dice: &Dice) -> String {
         .map(|(port, src)| json!({"src": [src], "dst": ["tag:observer"], "ip": [port.to_string()]}))
         .collect();
     grants.extend([
-        json!({"src": ["tag:observer"], "dst": ["*", "svc:shop", "svc:planned"], "ip": ["*"]}),
+        json!({"src": ["tag:observer"], "dst": ["*", "group:leads", "svc:shop", "svc:planned"], "ip": ["*"]}),
         json!({"src": ["*", "autogroup:member"], "dst": ["tag:observer"], "ip": [COMMON_PORT.to_string()]}),
 json!({"src": ["printer", "planned", "planned6"], "dst": ["tag:observer"], "ip": ["9100"]}),
     ]);
