@@ -3,6 +3,7 @@
 mod document;
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::{ArgGroup, Args};
@@ -15,6 +16,9 @@ use hydrascale_runtime::text;
 use self::document::{Reference, Resolved};
 use crate::context::Context;
 use crate::plural::counted;
+
+/// Time for a file with many changes in addition to `cli.timeout`: a replica's own limit for a request.
+const PLAN_TIME: Duration = Duration::from_secs(30);
 
 /// Arguments of `apply`.
 #[derive(Debug, Args)]
@@ -51,7 +55,8 @@ pub async fn run(args: ApplyArgs, context: &mut Context<'_, '_>) -> anyhow::Resu
     };
     let config = read(path, args.check, context)?;
     if args.check {
-        let response = context.api()?.send(CHECK_CONFIG.call([]), &config).await?;
+        let response =
+            context.api()?.waiting_longer(PLAN_TIME).send(CHECK_CONFIG.call([]), &config).await?;
         if response.changes.is_empty() {
             return context.out.result("The tailnet matches the file", &response);
         }
@@ -72,7 +77,8 @@ pub async fn run(args: ApplyArgs, context: &mut Context<'_, '_>) -> anyhow::Resu
         file: if args.release { String::new() } else { name.into_owned() },
     };
     context.describe_response(describe);
-    let response = context.api()?.send(APPLY_CONFIG.call([]), &request).await?;
+    let response =
+        context.api()?.waiting_longer(PLAN_TIME).send(APPLY_CONFIG.call([]), &request).await?;
     context.warn(&response.warnings);
     context.out.result(&describe(&response), &response)
 }
