@@ -7,7 +7,7 @@ use hydrascale_machine::Timestamp;
 use openraft::ServerState;
 use openraft::alias::StoredMembershipOf;
 use openraft::async_runtime::Instant as _;
-use openraft::async_runtime::watch::WatchReceiver;
+
 use tokio::sync::watch;
 
 use crate::health::View;
@@ -25,7 +25,7 @@ type Metrics = openraft::RaftMetrics<TypeConfig>;
 
 /// Updates the status until the replica stops; reports the end of the consensus core.
 pub(crate) async fn observe(core: Arc<Core>) {
-    let mut server = core.raft.server_metrics();
+    let mut roles = core.roles();
     let mut ticks = core.activity.checks(core.timing.reconcile());
     let mut applied = core.applied.clone();
     loop {
@@ -33,8 +33,8 @@ pub(crate) async fn observe(core: Arc<Core>) {
         core.renew_status();
         tokio::select! {
             biased;
-            changed = server.changed(), if core.divergence.halted().is_none() => {
-                if changed.is_err() && core.divergence.halted().is_none() {
+            is_running = roles.changed(), if core.divergence.halted().is_none() => {
+                if !is_running && core.divergence.halted().is_none() {
                     core.consensus_ended();
                     return;
                 }

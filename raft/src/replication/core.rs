@@ -15,6 +15,7 @@ mod outages;
 pub(crate) mod probe;
 pub(crate) mod propose;
 pub(crate) mod read;
+mod roles;
 mod search;
 mod snapshots;
 mod transfers;

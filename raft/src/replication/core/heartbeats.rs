@@ -17,7 +17,7 @@ use crate::timing::{HEARTBEAT_INTERVAL, Timing, now};
 
 /// Sends or expects heartbeats, until consensus ends.
 pub(crate) async fn keep_heartbeats(core: Arc<Core>) {
-    let mut server = core.raft.server_metrics();
+    let mut roles = core.roles();
     let timing = core.timing;
     let mut checks = core.activity.checks(timing.reconcile());
     let mut checked_at = now();
@@ -29,7 +29,7 @@ pub(crate) async fn keep_heartbeats(core: Arc<Core>) {
             waits_until = now() + timing.silence();
             core.activity.note();
         }
-        let leads = server.borrow_and_update().state == ServerState::Leader;
+        let leads = core.raft.server_metrics().borrow_watched().state == ServerState::Leader;
         let follows = core.leader().is_some_and(|leader| leader != core.id())
             && (core.contact.silence() < timing.silence() || now() < waits_until);
         core.pause_elections(ElectionPause::HasLeader, leads || follows);
@@ -47,13 +47,14 @@ pub(crate) async fn keep_heartbeats(core: Arc<Core>) {
             let _ = core.raft.trigger().heartbeat().await;
         }
         tokio::select! {
-            biased;
-            changed = server.changed() => if changed.is_err() {
-                return;
-            },
-            () = next_tick(HEARTBEAT_INTERVAL), if has_followers => {}
-            () = checks.tick(), if !has_followers => {}
-        }
+                    biased;
+                    is_running = roles.changed() => if !is_running {
+                        return;
+                    },
+                    () = core.contact.renewed(), if !leads && !follows => {}
+        () = next_tick(HEARTBEAT_INTERVAL), if has_followers => {}
+                    () = checks.tick(), if !has_followers => {}
+                }
     }
 }
 
