@@ -229,7 +229,7 @@ impl Peer for PeerService {
         &self,
         request: Request<pb::ForwardRequest>,
     ) -> Result<Response<pb::ForwardReply>, Status> {
-        self.core.guard.admit(&request)?;
+        let Caller { replica_id } = self.core.guard.admit(&request)?;
         self.core.counters.forwards_received.add_one();
         let Ok(_slot) = self.forwards.try_acquire() else {
             self.core.counters.forwards_refused.add_one();
@@ -238,6 +238,7 @@ impl Peer for PeerService {
         let appended = self.append_forwarded(request.into_inner()).await;
         let result = match appended {
             Appended::Applied { index, outcome } => {
+                self.core.pool.note_awaited(replica_id, index);
                 pb::forward_reply::Result::Applied(pb::Applied { index, outcome })
             }
             Appended::NotLeader { leader } => {
@@ -255,10 +256,13 @@ impl Peer for PeerService {
         &self,
         request: Request<pb::ReadIndexRequest>,
     ) -> Result<Response<pb::ReadIndexReply>, Status> {
-        let request = self.open(request, Ok)?;
-        let timeout = Duration::from_millis(request.deadline_ms.into());
+        let Caller { replica_id } = self.core.guard.admit(&request)?;
+        let timeout = Duration::from_millis(request.get_ref().deadline_ms.into());
         let result = match self.core.read_index_here(timeout).await {
-            ReadIndexResult::Index(index) => pb::read_index_reply::Result::Index(index),
+            ReadIndexResult::Index(index) => {
+                self.core.pool.note_awaited(replica_id, index);
+                pb::read_index_reply::Result::Index(index)
+            }
             ReadIndexResult::NotLeader { leader } => {
                 pb::read_index_reply::Result::NotLeader(self.not_leader(leader))
             }

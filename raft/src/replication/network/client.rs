@@ -1,6 +1,7 @@
 //! Client of the RPCs that consensus sends to another replica.
 
 mod append;
+mod commits;
 
 use std::future::Future;
 use std::sync::Arc;

@@ -15,6 +15,7 @@ use hydrascale_runtime::chain;
 use hyper::rt;
 use parking_lot::Mutex;
 use rustls::ClientConfig;
+use tokio::sync::watch;
 use tonic::body::Body;
 use tonic::codegen::{StdError, http};
 use tonic::transport::{Endpoint, Uri};
@@ -116,6 +117,8 @@ struct PeerChannels {
 struct Pacers {
     log: Arc<Pacer>,
     bulk: Arc<Pacer>,
+    /// See [`ConnectionPool::note_awaited`].
+    awaited: watch::Sender<u64>,
 }
 
 impl ConnectionPool {
@@ -332,6 +335,18 @@ impl ConnectionPool {
         self.pacers(target).bulk.window()
     }
 
+    /// Records that a command or a read of `follower` waits until it learns that `index` is committed.
+    pub(crate) fn note_awaited(&self, follower: u64, index: u64) {
+        if let Some(peer) = self.0.channels.lock().get(&follower) {
+            peer.pacers.awaited.send_modify(|awaited| *awaited = index.max(*awaited));
+        }
+    }
+
+    /// Subscribes to the highest index of [`Self::note_awaited`].
+    pub(super) fn awaited_by(&self, follower: u64) -> watch::Receiver<u64> {
+        self.pacers(follower).awaited.subscribe()
+    }
+
     fn pacers(&self, target: u64) -> Pacers {
         self.0.channels.lock().get(&target).map(|peer| peer.pacers.clone()).unwrap_or_default()
     }
@@ -537,8 +552,9 @@ fn connect_error(status: &Status) -> Option<&(dyn Error + 'static)> {
 }
 
 /// HTTP/2 pings detect dead connections, also for the other replica (`replica/silence.rs`). The
-/// interval does not depend on the multiplier, because that replica may have a smaller one.
-const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
+/// interval does not depend on the multiplier, because that replica may have a smaller one. It
+/// exceeds that of the link checks, so the log connection needs no pings.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(2200);
 
 #[cfg(test)]
 mod tests {

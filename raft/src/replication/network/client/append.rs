@@ -13,7 +13,7 @@ use openraft::raft::{AppendEntriesRequest, AppendResult};
 use parking_lot::Mutex;
 use tonic::Streaming;
 
-use super::{C, PeerNetwork, malformed};
+use super::{C, PeerNetwork, commits, malformed};
 use crate::log::starts::Progress;
 use crate::replication::network::message::{append_reply_from_proto, append_to_proto};
 use crate::replication::network::pool::{CallError, ConnectionClass};
@@ -35,12 +35,14 @@ impl PeerNetwork {
         let timeout = self.factory.timing.stall();
         let pending = Arc::new(Mutex::new(PendingRequests::default()));
         let sent = Arc::clone(&pending);
-        let outbound = stream::iter([first]).chain(input).map(move |request| {
+        let mut client = self.pool().client(self.target, ConnectionClass::Log);
+        let rest = commits::merged(input, self.pool().awaited_by(self.target));
+        let outbound = stream::iter([first]).chain(rest).map(move |request| {
             sent.lock().sent();
             append_to_proto(&request)
         });
         let request = self.pool().request(self.target, outbound);
-        let mut client = self.pool().client(self.target, ConnectionClass::Log);
+
         let opened = tokio::time::timeout(timeout, client.append(request)).await;
         let response = match opened {
             Ok(Ok(response)) => response,
