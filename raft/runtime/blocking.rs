@@ -1,6 +1,7 @@
 //! Work that must not run on the threads of the runtime.
 
-use tokio::task::JoinHandle;
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::task::{JoinHandle, block_in_place};
 
 use crate::cpu_share::Blocking;
 
@@ -29,6 +30,15 @@ pub(crate) fn spawn_shared<T: Send + 'static>(
         });
     }
     tokio::task::spawn_blocking(work)
+}
+
+/// Runs `work` on this thread. If that is a worker of a runtime with several threads, another thread
+/// takes over its tasks meanwhile.
+pub fn in_place<T>(work: impl FnOnce() -> T) -> T {
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => block_in_place(work),
+        Ok(_) | Err(_) => work(),
+    }
 }
 
 /// Returns the number of processors that this process may use.

@@ -34,6 +34,12 @@ pub trait Consensus: Send + Sync + 'static {
     /// Returns the cluster status as seen by this replica.
     fn status(&self) -> Status;
 
+    /// Returns the term if this replica leads.
+    fn term_as_leader(&self) -> Option<u64> {
+        let status = self.status();
+        status.is_leader().then_some(status.term)
+    }
+
     /// Returns the time since the last proof of a working leader.
     fn time_without_leader(&self) -> Duration {
         Duration::from_millis(self.status().leaderless_ms)

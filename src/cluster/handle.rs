@@ -365,6 +365,12 @@ impl Cluster {
         self.inner.view.subscribe()
     }
 
+    /// Returns a task that delivers a series of routine changes to the subscribers in fewer, merged
+    /// ones. It must run for as long as the subscribers do.
+    pub fn merge_routine_changes(&self) -> impl Future<Output = ()> + use<> {
+        Arc::clone(&self.inner.view).merge_routine_changes()
+    }
+
     /// Stores a node's report about itself in the background: the newest value of a field wins,
     /// equal values are skipped. A report still queued when the node moves to another replica is
     /// dropped. A report refused because the node only seemed to have moved is stored later if the

@@ -52,8 +52,7 @@ impl ThisReplica {
     }
 
     fn leading_term(&self, consensus: &dyn Consensus) -> Option<u64> {
-        let status = consensus.status();
-        (status.is_leader() && self.outage(consensus).is_none()).then_some(status.term)
+        consensus.term_as_leader().filter(|_| self.outage(consensus).is_none())
     }
 }
 

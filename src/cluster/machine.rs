@@ -14,7 +14,8 @@ use hydrascale_proto::state::v1::command::Op;
 use hydrascale_raft::{
     ApplyContext, Effects, FEATURE_LEVELS, MachineError, Row, RowWrite, StateMachine,
 };
-use hydrascale_state::State;
+use hydrascale_runtime::blocking::in_place;
+use hydrascale_state::{Queue, State};
 use hydrascale_tailnets::{Changes, DecodedRow, Loader, Tailnets};
 use hydrascale_types::{TailnetId, Timestamp};
 use parking_lot::Mutex;
@@ -234,8 +235,10 @@ impl StateMachine for Machine {
             view.log_share.charge_transfer(&command, time);
         }
         let mut working = self.working.lock();
-        let applied = self
-            .measure(id, &command, bytes, || working.tailnets.apply(&ctx, id, &command))
+        let mut apply =
+            || self.measure(id, &command, bytes, || working.tailnets.apply(&ctx, id, &command));
+        // Heartbeats share this thread, and must not wait for a large change.
+        let applied = if is_from_clients(&command) { apply() } else { in_place(apply) }
             .map_err(|error| halt("this version cannot apply the command", error))?;
         if ctx.level < FEATURE_LEVELS.min {
             let refused = describe_refusals(ctx.index, id, &command, &applied.outcome);
@@ -260,7 +263,7 @@ impl StateMachine for Machine {
             return Vec::new();
         }
         let mut working = self.working.lock();
-        let applied = working.tailnets.migrate(Timestamp::from_unix_ms(ctx.now_ms));
+        let applied = in_place(|| working.tailnets.migrate(Timestamp::from_unix_ms(ctx.now_ms)));
         working.changes.merge(applied.changes);
         applied.writes
     }
@@ -324,6 +327,15 @@ pub(crate) fn decode(entry: &[u8]) -> Result<(TailnetId, pb::Command), DecodeErr
     let id = TailnetId(outer.tailnet_id).max(TailnetId::FIRST);
     // Decoding a slice copies its fields. A stored field would otherwise keep the whole entry alive.
     Ok((id, pb::Command::decode(&outer.command[..])?))
+}
+
+/// Returns true for registrations and reports, which are frequent, and each concern one node.
+fn is_from_clients(command: &pb::Command) -> bool {
+    match &command.op {
+        Some(Op::Batch(batch)) => batch.commands.iter().all(is_from_clients),
+        Some(op) => matches!(Queue::of(op), Queue::Registration | Queue::Report),
+        None => false,
+    }
 }
 
 /// Returns the names of the operations in a command, without their wrappers.

@@ -48,6 +48,12 @@ impl Consensus for Replica {
         status
     }
 
+    fn term_as_leader(&self) -> Option<u64> {
+        let receiver = Self::status(self);
+        let status = receiver.borrow();
+        status.is_leader().then_some(status.term)
+    }
+
     fn time_without_leader(&self) -> Duration {
         Self::time_without_leader(self)
     }

@@ -123,6 +123,7 @@ fn upgrade_raw(control: Control, initiation: &Initiation, parts: &mut request::P
         Ok(ready) => ready,
         Err((status, reason)) => return plain_error(status, reason),
     };
+    let socket = parts.extensions.get::<Connection>().map(|connection| connection.socket.clone());
     let tasks = control.tasks().clone();
     tasks.spawn(async move {
         let upgraded = match timeout(HANDSHAKE_TIMEOUT, on_upgrade).await {
@@ -130,6 +131,8 @@ fn upgrade_raw(control: Control, initiation: &Initiation, parts: &mut request::P
             Ok(Err(_)) => return control.metrics().handshake(Handshake::Broken),
             Err(_) => return control.metrics().limit_hit(Limit::HandshakeTime),
         };
+        // After a failure the socket is closed, which the session notices.
+        let _ = socket.unwrap_or_default().move_here();
         let challenge = Some(new_challenge());
         serve(control, TokioIo::new(upgraded), ready, challenge).await;
     });

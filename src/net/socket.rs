@@ -50,6 +50,14 @@ impl Socket {
 }
 
 impl SocketHandle {
+    /// Lets the current runtime poll the socket, so that its packets wake no other thread.
+    ///
+    /// # Errors
+    /// See [`Self::wrap`].
+    pub fn move_here(&self) -> io::Result<()> {
+        self.wrap(|tcp| TcpStream::from_std(tcp.into_std()?))
+    }
+
     /// Replaces the TCP stream with the result of `wrap`. No task may be waiting for the socket.
     ///
     /// # Errors

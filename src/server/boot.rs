@@ -8,6 +8,7 @@ pub(crate) mod noise_key;
 pub(crate) mod rejoin;
 mod storage;
 
+use std::future::poll_fn;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use hydrascale_telemetry::continue_trace;
 use hydrascale_types::{KeyParseError, MachinePrivateKey};
 use rand::Rng;
 use tokio::net::TcpListener;
+use tokio::runtime::Handle;
 
 use super::conflicts::ClusterIsLive;
 use crate::sealing::source::{self, SealingSourceError};
@@ -270,15 +272,22 @@ fn warn_created(cluster_id: &str, dir: &Path) {
 }
 
 /// Starts the replica of the data directory.
+/// Its tasks run on `runtime`.
 ///
 /// # Errors
 /// See [`BootError`]. An empty data directory is an error.
 pub(crate) async fn start_replica(
     config: &ClusterConfig,
+    runtime: &Handle,
     listener: TcpListener,
     machine: Arc<dyn StateMachine>,
 ) -> Result<Replica, BootError> {
-    Ok(Replica::start(raft_config(config)?, listener, machine).await?)
+    let mut starting = Box::pin(Replica::start(raft_config(config)?, listener, machine));
+    let on_runtime = poll_fn(|context| {
+        let _entered = runtime.enter();
+        starting.as_mut().poll(context)
+    });
+    Ok(on_runtime.await?)
 }
 
 async fn join(raft: &ReplicaConfig, path: &Path) -> Result<(), BootError> {

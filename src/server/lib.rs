@@ -38,6 +38,7 @@ use std::sync::Arc;
 
 use hydrascale_raft::Replica;
 use tokio::net::TcpListener;
+use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
@@ -75,7 +76,8 @@ pub async fn serve(
     reload: Arc<Notify>,
 ) -> Result<(), ServeError> {
     let cluster = config.cluster.clone();
-    match Box::pin(run_replica(config, stop.clone(), reload)).await {
+    let (_owner, consensus) = runtimes::start_consensus().map_err(ServeError::Threads)?;
+    match Box::pin(run_replica(config, &consensus, stop.clone(), reload)).await {
         Err(cause) if boot::rejoin::can_repair(&cluster, &cause) => {
             let _watchdog = systemd::feed_watchdog();
             let ended = Box::pin(boot::rejoin::repair(&cluster, cause));
@@ -88,6 +90,7 @@ pub async fn serve(
 /// Runs the replica under its current id.
 async fn run_replica(
     config: Config,
+    consensus: &Handle,
     stop: CancellationToken,
     reload: Arc<Notify>,
 ) -> Result<(), ServeError> {
@@ -108,7 +111,7 @@ async fn run_replica(
         systemd::notify_ready("waiting for the other replicas");
     }
     let machine = Arc::new(Machine::new());
-    let started = start_member(&config, peer_listener, machine.clone(), &stop).await;
+    let started = start_member(&config, consensus, peer_listener, machine.clone(), &stop).await;
     let Some(replica) = started? else {
         return Ok(());
     };
@@ -124,7 +127,7 @@ async fn run_replica(
         None => Listeners::bind(&config).await?,
     };
     let reload = Reload { client_tls, policy_file, requested: reload };
-    let starting = RunningReplica::start(&config, replica, machine, listeners, reload);
+    let starting = RunningReplica::start(&config, consensus, replica, machine, listeners, reload);
     let mut running = Box::pin(starting).await?;
     systemd::notify_ready("serving");
     let outcome = running.run(&stop).await;
@@ -148,6 +151,7 @@ async fn run_replica(
 /// headscale's database is imported; `None` if the replica was stopped before.
 async fn start_member(
     config: &Config,
+    consensus: &Handle,
     peer_listener: TcpListener,
     machine: Arc<Machine>,
     stop: &CancellationToken,
@@ -157,7 +161,8 @@ async fn start_member(
         return Ok(None);
     };
     joined?;
-    let replica = boot::start_replica(&config.cluster, peer_listener, machine.clone()).await?;
+    let replica =
+        boot::start_replica(&config.cluster, consensus, peer_listener, machine.clone()).await?;
     set_replica_id(replica.id());
     let prepared = Box::pin(async {
         replica.formed().await;

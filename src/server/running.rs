@@ -11,6 +11,7 @@ use hydrascale_raft::{Keyring, Replica, UnsealError};
 use hydrascale_relay::derp::RelayServer;
 use hydrascale_relay::stun::StunServer;
 use hydrascale_runtime::tasks::Tasks;
+use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -75,12 +76,13 @@ impl RunningReplica {
     /// See [`ServeError`].
     pub(super) async fn start(
         config: &Config,
+        consensus: &Handle,
         replica: Replica,
         machine: Arc<Machine>,
         listeners: Listeners,
         reload: Reload,
     ) -> Result<Self, ServeError> {
-        let mut startup = Startup::new(config, &replica, machine)?;
+        let mut startup = Startup::new(config, consensus, &replica, machine)?;
         let Startup { reloader, cluster, tasks, .. } = &mut startup;
         let may_have_old_backups = conflicts::old_backups::check(config, cluster).await;
         let search = conflicts::prepare(config, &replica, cluster);
@@ -90,7 +92,7 @@ impl RunningReplica {
         let relay = startup.start_relay(listeners.relay)?;
         let handle = relay.handle();
         let stun = StunServer::start(listeners.stun, &handle.health(), handle.identity());
-        let background = startup.spawn_background(&handle)?;
+        let background = startup.spawn_background(consensus, &handle)?;
         if may_have_old_backups && let Some(bootstrap) = &config.cluster.bootstrap {
             search.ask_about_backups(bootstrap.expect).await;
         }

@@ -1,4 +1,4 @@
-//! Runtimes beside the main one, which keeps consensus, the listeners and the health checks.
+//! Runtimes beside the main one, which keeps the listeners, the health checks and background work.
 
 use std::io;
 use std::time::Duration;
@@ -43,8 +43,17 @@ impl Runtimes {
     }
 }
 
+/// Starts the runtime of consensus and of the proposals. A write passes through a dozen tasks, one
+/// after the other, and each of them would wake a second worker for nothing.
+///
+/// # Errors
+/// The process has no file descriptors left.
+pub(super) fn start_consensus() -> io::Result<(Owned, Handle)> {
+    Owned::start("consensus", 1)
+}
+
 /// Runtime that may be dropped in a task.
-struct Owned(Option<Runtime>);
+pub(super) struct Owned(Option<Runtime>);
 
 impl Owned {
     fn start(name: &str, workers: usize) -> io::Result<(Self, Handle)> {

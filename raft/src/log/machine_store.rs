@@ -14,6 +14,7 @@ use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -46,7 +47,11 @@ use crate::log::snapshot::{SnapshotBuilder, SnapshotFile, SnapshotStore};
 use crate::log::starts::Starts;
 use crate::log::type_config::{Command, Response, TypeConfig};
 use crate::log::unfinished_entry::UnfinishedEntry;
+use crate::timing::now;
 use crate::{CLOCK_TOLERANCE, RowWrite, StateMachine, WallClock, blocking};
+
+/// Time after which a backlog of entries lets the other tasks of the thread run, such as heartbeats.
+const TURN_MAX: Duration = Duration::from_millis(20);
 
 /// Implementation of openraft's state machine. One task owns it and applies the log through it.
 pub(crate) struct MachineStore {
@@ -337,7 +342,13 @@ impl RaftStateMachine<TypeConfig> for MachineStore {
         Strm: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + Send,
     {
         let mut chunk = Chunk::default();
+        let mut turn_began = now();
         loop {
+            if now().saturating_duration_since(turn_began) >= TURN_MAX {
+                self.commit(std::mem::take(&mut chunk))?;
+                tokio::task::yield_now().await;
+                turn_began = now();
+            }
             // Only wait for more entries if the chunk is empty: entries in a chunk are not delayed
             // by a slow stream.
             let next = if chunk.is_empty() {

@@ -12,6 +12,7 @@ use hydrascale_relay::derp::{RelayHandle, RelayListener, RelayServer, ResolvedNa
 use hydrascale_relay::stun::StunServer;
 use hydrascale_telemetry::set_log_level;
 use tokio::net::TcpListener;
+use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
@@ -56,12 +57,17 @@ pub(super) struct Background {
 impl<'a> Startup<'a> {
     pub(super) fn new(
         config: &'a Config,
+        consensus: &Handle,
         replica: &'a Replica,
         machine: Arc<Machine>,
     ) -> Result<Self, ServeError> {
-        let cluster =
-            Cluster::new(Arc::new(replica.clone()), machine, replica.id(), replica.incarnation());
+        let mut tasks = JoinSet::new();
+        let cluster = {
+            let _entered = consensus.enter();
+            Cluster::new(Arc::new(replica.clone()), machine, replica.id(), replica.incarnation())
+        };
         cluster.measure_transfers();
+        tasks.spawn_on(cluster.merge_routine_changes(), consensus);
         crate::additional::check_base_domain(config, &cluster.state())?;
         let mut reloader = Reloader::new(config.clone());
         let own_config = cluster.own_config().clone();
@@ -73,7 +79,6 @@ impl<'a> Startup<'a> {
         reloader.apply(move |config| {
             raft.prefer_leader_zone(config.cluster.preferred_leader_zone.clone())
         });
-        let mut tasks = JoinSet::new();
         tasks.spawn(crate::drill::watch(cluster.clone()));
         let names = bootstrap_dns::spawn(config.server_url.host(), &cluster, &mut tasks);
         let acceptors = Acceptors::new(&mut reloader, &cluster, capacity::connection_limits());
@@ -96,6 +101,7 @@ impl<'a> Startup<'a> {
     /// Starts the tasks for certificates, the cluster's records, DERP maps and backups.
     pub(super) fn spawn_background(
         &mut self,
+        consensus: &Handle,
         relay: &RelayHandle,
     ) -> Result<Background, ServeError> {
         let Self { config, replica, cluster, reloader, tasks, .. } = self;
@@ -108,8 +114,11 @@ impl<'a> Startup<'a> {
             tasks,
         );
         let acme = Acme::spawn(config, cluster, keyring, relay.clone(), tasks);
-        let announcement_refused =
-            spawn_cluster_tasks(reloader, cluster, relay, &keyring.keys(), tasks)?;
+        let announcement_refused = {
+            // Their timers expire when that thread wakes for a heartbeat.
+            let _entered = consensus.enter();
+            spawn_cluster_tasks(reloader, cluster, relay, &keyring.keys(), tasks)?
+        };
         let (reload_maps, derp_sources) = derp_sources::spawn(reloader.config(), cluster, tasks);
         let backups = backups::spawn(reloader, cluster, tasks);
         Ok(Background { acme, announcement_refused, reload_maps, derp_sources, backups })
