@@ -8,7 +8,7 @@
 #
 # make test-ci        run the other scenarios of CI; also takes TEST
 # make test-compose   run the image and compose.yaml on Podman, as root; ALL=1 adds the slow tests
-# make gate           compare instructions, allocations and bytes with the expected ones
+# make gate           compare instructions, allocations, bytes, wake-ups and syncs with the expected ones
 # make chaos          inject faults into real clusters for some minutes, and check their histories
 # make release-check  build the executable that ships, and test that file for about two hours
 # make simulate       run every command under 2,000 seeds of simulated faults; SEED=N SEEDS=1 repeats one seed
@@ -62,7 +62,7 @@ endif
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
 .PHONY: help run test unit test-ci test-compose check gate chaos console docs dist install packages first-run build test-build setup-build \
-  setup-rust check-sources gate-build chaos-build programs-build
+  setup-rust check-sources gate-build gate-writes chaos-build programs-build
 
 help:
 	@sed -n '/^$$/q;s/^# \{0,1\}//p' Makefile
@@ -115,9 +115,13 @@ check-sources: setup-build
 	@$(STAGE) deny $(CARGO_DENY) --locked --workspace check licenses bans sources
 
 # UPDATE=1 replaces the expected figures. PROFILES=directory keeps the profile of each workload, for callgrind_annotate.
-gate: gate-build
+gate: gate-build gate-writes
 	@.ci/tools valgrind
 	@$(STAGE) gate $(GATE) $(if $(UPDATE),--update) $(if $(PROFILES),--profiles $(PROFILES))
+
+# Wake-ups and syncs need real processes, so a scenario of `make test-ci` counts them.
+gate-writes: gate-build
+	@$(STAGE) gate-writes .ci/test ci costs "one write takes"
 
 # SEED=N repeats the runs of a seed.
 chaos: chaos-build

@@ -1,10 +1,13 @@
-//! Limits on the work that joins and idle time cause in replicas and in official clients.
+//! Limits on the work that joins, writes and idle time cause in replicas and in official clients.
 
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use futures::future::try_join_all;
 use hydrascale_kit::cluster::{Cluster, Options, Tls};
 use hydrascale_kit::costs::{Event, SmallTailnet};
+use hydrascale_kit::load::Activity;
+use hydrascale_kit::noise::{CAPVER, Connection, Identity, Registration, fetch_server_key};
 use hydrascale_kit::program::Program;
 use hydrascale_kit::tailnet::Tailnet;
 use hydrascale_kit::{Context, Group, scenarios};
@@ -14,6 +17,13 @@ use tokio::time::sleep;
 const LOG_ENTRIES_PER_JOIN_MAX: f64 = 3.0;
 /// Limit for the sum of three replicas: about twice the usual number.
 const WAKE_UPS_PER_IDLE_SECOND_MAX: f64 = 280.0;
+
+/// The same for one registration after the other: a quarter above the usual number of the test build.
+const WAKE_UPS_PER_WRITE_MAX: f64 = 50.0;
+/// One on each replica, and a share of the checks of their disks.
+const SYNCS_PER_WRITE_MAX: f64 = 3.2;
+/// Number of registrations in each of the [`EVENTS`] rounds.
+const WRITES: usize = 30;
 
 const LIMIT: Duration = Duration::from_secs(180);
 const NODES: usize = 20;
@@ -28,6 +38,8 @@ pub(crate) fn group() -> Group {
             LIMIT, &[Program::Server];
             #[alone = "counts wake-ups and batches, which depend on the load"]
             "a join takes few log entries, and idle replicas rarely wake up" => replicas,
+            #[alone = "counts wake-ups, which depend on the load"]
+            "one write takes few wake-ups, and one sync on each replica" => writes,
         })
         .release(scenarios! {
             LIMIT, &[Program::Server, Program::Haproxy, Program::Tailscale];
@@ -48,18 +60,60 @@ async fn replicas(context: Context) -> Result<()> {
     for count in &mut entries {
         *count = tailnet.cost(&cluster, Event::Join, 1).await?[0].log_entries;
     }
-    for (what, mut counts, limit) in [
-        ("log entries per join", entries, LOG_ENTRIES_PER_JOIN_MAX),
-        ("wake-ups per idle second", wake_ups, WAKE_UPS_PER_IDLE_SECOND_MAX),
-    ] {
-        counts.sort_by(f64::total_cmp);
-        let median = counts[EVENTS / 2];
-        context.measured(what, format!("{median:.0}, the median of {counts:.0?}"));
-        ensure!(
-            median <= limit,
-            "{median:.0} {what} exceed the limit of {limit}; see `make bench ROW=budget`"
-        );
+    check(&context, "log entries per join", entries, LOG_ENTRIES_PER_JOIN_MAX)?;
+    check(&context, "wake-ups per idle second", wake_ups, WAKE_UPS_PER_IDLE_SECOND_MAX)
+}
+
+async fn writes(context: Context) -> Result<()> {
+    let cluster = Cluster::start_with(&context, 3, Options::PRODUCTION).await?;
+    let auth_key = cluster.create_auth_key("people").await?;
+    let servers = cluster.client_addresses();
+    let server_key = fetch_server_key(servers[0]).await?;
+    let count_syncs = async || -> Result<f64> {
+        let counts = cluster
+            .replicas()
+            .iter()
+            .map(|replica| replica.metric("hydrascale_raft_log_syncs_total"));
+        Ok(try_join_all(counts).await?.into_iter().sum())
+    };
+    let (mut wake_ups, mut syncs) = ([0.0; EVENTS], [0.0; EVENTS]);
+    for round in 0..EVENTS {
+        let mut connections = Vec::new();
+        for server in servers.iter().cycle().take(WRITES) {
+            let identity = Identity::generate(&mut rand::rng());
+            connections.push(Connection::open(*server, &server_key, &identity, CAPVER).await?);
+        }
+        let register = async {
+            for (number, connection) in connections.iter_mut().enumerate() {
+                let hostname = format!("node-{round}-{number}");
+                let registration = Registration {
+                    auth_key: auth_key.clone(),
+                    hostname,
+                    ..Registration::default()
+                };
+                let answer = connection.register(&registration).await?;
+                ensure!(answer.authorized, "registration refused: {}", answer.error);
+            }
+            Ok(())
+        };
+        let before = count_syncs().await?;
+        let activities = Activity::during(&cluster.pids(), register).await?;
+        syncs[round] = (count_syncs().await? - before) / WRITES as f64;
+        wake_ups[round] =
+            activities.iter().map(|activity| activity.wake_ups as f64).sum::<f64>() / WRITES as f64;
     }
+    check(&context, "syncs per write", syncs, SYNCS_PER_WRITE_MAX)?;
+    check(&context, "wake-ups per write", wake_ups, WAKE_UPS_PER_WRITE_MAX)
+}
+
+fn check(context: &Context, what: &str, mut counts: [f64; EVENTS], limit: f64) -> Result<()> {
+    counts.sort_by(f64::total_cmp);
+    let median = counts[EVENTS / 2];
+    context.measured(what, format!("{median:.1}, the median of {counts:.1?}"));
+    ensure!(
+        median <= limit,
+        "{median:.1} {what} exceed the limit of {limit}; see `make bench ROW=budget`"
+    );
     Ok(())
 }
 
