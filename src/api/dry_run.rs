@@ -77,6 +77,8 @@ pub(super) async fn execute_if(
 
 /// Runs a handler on a copy of the state, and describes what it has changed there.
 async fn run(handler: &Handler, call: &Call, path: Vec<String>, body: Body) -> ApiResult<DryRun> {
+    // The copy shares a current input of the map streams. Otherwise it compiles the policy itself.
+    let _ = call.netmap_input().await;
     let (on_copy, copy) = call.on_copy().await;
     let response = handler(on_copy, path, body).await?;
     if let Some(error) = response.extensions().get::<ApiError>() {

@@ -36,11 +36,14 @@ impl Call {
 
     fn copy_of(&self, original: Sandbox, is_rehearsal: bool) -> Arc<StateCopy> {
         let running = self.api.streams.newest_netmap_input();
-        let original_input = if Arc::ptr_eq(&running.state, &original.state()) {
-            OnceLock::from(running)
-        } else {
-            OnceLock::new()
-        };
+        let (changed_at, newest) = self.changed();
+        // Commands that change no netmap give a new state, but no new input.
+        let original_input =
+            if Arc::ptr_eq(&newest, &original.state()) && running.index == changed_at {
+                OnceLock::from(running)
+            } else {
+                OnceLock::new()
+            };
         let current = Mutex::new(original.clone());
         Arc::new(StateCopy {
             original,

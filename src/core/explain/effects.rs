@@ -4,6 +4,7 @@
 mod access;
 mod cohorts;
 mod enforcers;
+mod extent;
 mod hosts;
 mod nodes;
 mod parts;
@@ -32,6 +33,7 @@ use hydrascale_types::{Meter, NodeId, Timestamp};
 use self::access::{AccessDiff, Direction};
 use self::cohorts::Cohorts;
 pub use self::enforcers::enforcers;
+use self::extent::Extent;
 use self::hosts::HostDiff;
 use self::nodes::NodeEvent;
 use self::parts::Parts;
@@ -103,15 +105,17 @@ impl Comparison {
         let mut parts = Parts::default();
         let hosts = hosts::compare(&sides, config, meter);
         let reader = Reader { caller, states: inputs.map(|input| &*input.state) };
+        let extent = Extent::of(contexts, &sides);
+        let compares_access = extent.has_access && reader.reads(Area::Policy);
         let mut access = AccessDiff::default();
-        if reader.reads(Area::Policy) {
+        if compares_access {
             access = AccessDiff::of(&sides, NodeId(0), &mut parts, meter);
-        } else if reader.reads(Area::Dns) {
+        } else if reader.reads(Area::Policy) || reader.reads(Area::Dns) {
             access.cohorts = Cohorts::of(&sides, meter).unwrap_or_default();
         }
         parts.add_settings(contexts, &access.cohorts, meter);
-        parts.add_nodes(contexts);
-        let (potential, rules) = if reader.reads(Area::Policy) {
+        parts.add_nodes(contexts, &extent.nodes);
+        let (potential, rules) = if compares_access {
             (PotentialDiff::of(&sides, meter), RuleDiff::of(inputs, meter))
         } else {
             (PotentialDiff::default(), RuleDiff::default())
@@ -122,7 +126,7 @@ impl Comparison {
             potential,
             rules,
             hosts,
-            nodes: nodes::compare(&sides),
+            nodes: nodes::compare(&sides, &extent.nodes),
             parts,
             has_magic_dns: inputs.map(|input| DnsSettings::of(&config.dns, &input.state).magic_dns),
             is_incomplete: meter.is_exceeded(),

@@ -83,6 +83,16 @@ impl NetmapInput {
         (next, change)
     }
 
+    /// Returns true if both inputs share their engine and have equal routes, connectors, hosts of
+    /// services and locked-out nodes. Only inputs that follow the same one share an engine.
+    pub fn has_same_rules(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.engine, &other.engine)
+            && self.routes == other.routes
+            && self.connectors == other.connectors
+            && self.services == other.services
+            && self.locked_out == other.locked_out
+    }
+
     /// Returns a number that grows from each input of a replica to the next one.
     pub const fn version(&self) -> u64 {
         self.index.saturating_add(self.revision)

@@ -74,10 +74,10 @@ fn members_by_group(document: &Document) -> BTreeMap<&str, BTreeSet<&str>> {
 /// because it has their address in another case.
 pub fn pending_email_matches(state: &State) -> BTreeSet<String> {
     let exact = state.policy().filter(|policy| !policy.ignores_email_case);
-    let document =
-        exact.and_then(|policy| Document::parse(&policy.text, &PolicyUsers::default()).ok());
+    let parsed = exact.map(|policy| Document::parse(&policy.text, &PolicyUsers::default()));
+    let Some(Ok(document)) = parsed else { return BTreeSet::new() };
     let users = PolicyUsers::of(state);
-    let tokens = document.iter().flat_map(user_tokens);
+    let tokens = user_tokens(&document);
     tokens.filter_map(|token| Some(users.pending_match(token)?.email.clone())).collect()
 }
 

@@ -1,13 +1,15 @@
 //! Cohorts: nodes that neither state can tell apart. The access between two nodes depends only on
 //! their cohorts, and on whether they have the same owner.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::hash::Hash;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use hydrascale_state::AliasTarget;
 use hydrascale_types::{Meter, NodeId, UserId};
 
-use super::side::{Side, all_ids};
+use super::side::{Device, Side};
 
 /// Index in [`Cohorts::all`].
 pub(super) type CohortNo = usize;
@@ -36,32 +38,34 @@ pub(super) struct Cohort {
 impl Cohorts {
     /// Returns `None` if that exceeds the meter.
     pub(super) fn of(sides: &[Side; 2], meter: &Meter) -> Option<Self> {
-        let kinds = kinds(sides, meter)?;
+        let pairs = pairs(sides);
+        let kinds = kinds(sides, &pairs, meter)?;
         let mut cohorts = Self::default();
         // `autogroup:self` makes a netmap depend on the other nodes of the owner: on their kinds, and
         // on whether there are several of a kind.
         let mut mixes: BTreeMap<UserId, BTreeMap<usize, bool>> = BTreeMap::new();
-        for (id, kind) in &kinds {
-            for owner in owners(sides, *id).into_iter().flatten() {
-                cohorts.owned.entry(owner).or_default().push(*id);
+        for (pair, kind) in pairs.iter().zip(&kinds) {
+            for owner in pair.owners().flatten() {
+                cohorts.owned.entry(owner).or_default().push(pair.id);
                 let mix = mixes.entry(owner).or_default();
                 mix.insert(*kind, mix.contains_key(kind));
             }
         }
-        let owner_kinds = numbered(mixes);
-        let owner_of = |id: NodeId| owners(sides, id).pop_last().flatten();
-        cohorts.numbers = numbered(kinds.iter().map(|(id, kind)| {
-            (*id, (*kind, owner_of(*id).and_then(|owner| owner_kinds.get(&owner))))
-        }));
-        for (&id, number) in &cohorts.numbers {
-            let owner = owner_of(id);
+        let owner_kinds = BTreeMap::from_iter(mixes.keys().zip(numbered(mixes.values())));
+        let keys = pairs
+            .iter()
+            .zip(kinds)
+            .map(|(pair, kind)| (kind, pair.owner().and_then(|owner| owner_kinds.get(&owner))));
+        let numbers = numbered(keys);
+        for (pair, number) in pairs.iter().zip(&numbers) {
+            let (id, owner) = (pair.id, pair.owner());
             if let Some(cohort) = cohorts.all.get_mut(*number) {
                 cohort.nodes.push(id);
                 if owner.is_none() || owner != cohort.owner {
                     cohort.second = Some(id);
                 }
             } else {
-                let is_steady = sides[0].addresses(id) == sides[1].addresses(id);
+                let is_steady = pair.is_steady();
                 cohorts.all.push(Cohort {
                     nodes: vec![id],
                     first: id,
@@ -71,6 +75,7 @@ impl Cohorts {
                 });
             }
         }
+        cohorts.numbers = pairs.iter().map(|pair| pair.id).zip(numbers).collect();
         Some(cohorts)
     }
 
@@ -114,28 +119,67 @@ impl Cohort {
     }
 }
 
-/// Returns the owners that a node has in the states in which it exists.
-fn owners(sides: &[Side; 2], id: NodeId) -> BTreeSet<Option<UserId>> {
-    sides.iter().filter_map(|side| Some(side.devices.get(&id)?.owner)).collect()
+/// A node in both states.
+struct Pair<'a> {
+    id: NodeId,
+    devices: [Option<&'a Device>; 2],
+}
+
+impl Pair<'_> {
+    /// Returns the owners that it has in the states in which it exists.
+    fn owners(&self) -> impl Iterator<Item = Option<UserId>> {
+        let [old, new] = self.devices.map(|device| Some(device?.owner));
+        old.into_iter().chain(new.filter(|_| new != old))
+    }
+
+    fn owner(&self) -> Option<UserId> {
+        self.owners().max().flatten()
+    }
+
+    fn is_steady(&self) -> bool {
+        let [old, new] =
+            self.devices.map(|device| device.map(|device| &*device.addresses).unwrap_or_default());
+        old == new
+    }
+}
+
+/// Returns the nodes of either side in ID order.
+fn pairs(sides: &[Side; 2]) -> Vec<Pair<'_>> {
+    let mut rest = sides.each_ref().map(|side| side.devices.iter().peekable());
+    let next = || {
+        let id = *rest.iter_mut().filter_map(|side| Some(side.peek()?.0)).min()?;
+        let devices = rest.each_mut().map(|side| Some(side.next_if(|(next, _)| **next == id)?.1));
+        Some(Pair { id, devices })
+    };
+    std::iter::from_fn(next).collect()
 }
 
 /// Numbers the nodes by their kinds in both engines, and by what netmaps add to the policy.
-fn kinds(sides: &[Side; 2], meter: &Meter) -> Option<BTreeMap<NodeId, usize>> {
-    let [before, after] = sides;
-    let by_policy = [before.input.engine.kinds(meter)?, after.input.engine.kinds(meter)?];
+fn kinds(sides: &[Side; 2], pairs: &[Pair<'_>], meter: &Meter) -> Option<Vec<usize>> {
+    let [before, after] = sides.each_ref().map(|side| &side.input);
+    let old_kinds = before.engine.kinds(meter)?;
+    let new_kinds = match Arc::ptr_eq(&before.engine, &after.engine) {
+        true => BTreeMap::new(),
+        false => after.engine.kinds(meter)?,
+    };
+    let by_policy = [old_kinds, new_kinds];
     let unique = BTreeSet::from_iter(sides.iter().flat_map(unique_nodes));
-    Some(numbered(all_ids(sides).into_iter().map(|id| {
-        let traits = sides.each_ref().map(|side| {
-            let device = side.devices.get(&id)?;
-            let families = Vec::from_iter(device.addresses.iter().map(IpAddr::is_ipv6));
-            let region = side.input.state.routing_region(id);
-            Some((families, device.is_expired, &device.profiles, side.input.runs_ssh(id), region))
+    let mut renamed = after.state.differing_nodes(&before.state);
+    renamed.retain(|id| {
+        let [old, new] = [before, after].map(|input| Some(&input.state.node(*id)?.given_name));
+        old != new
+    });
+    Some(numbered(pairs.iter().map(|pair| {
+        let id = pair.id;
+        let traits = pair.devices.map(|device| {
+            let device = device?;
+            let families =
+                [IpAddr::is_ipv4, IpAddr::is_ipv6].map(|is_of| device.addresses.iter().any(is_of));
+            Some((families, device.is_expired, &device.profiles, device.runs_ssh, device.region))
         });
-        let [old_name, new_name] =
-            sides.each_ref().map(|side| Some(&side.input.state.node(id)?.given_name));
-        let kept = [old_name == new_name, before.addresses(id) == after.addresses(id)];
-        let alone = (unique.contains(&id) || owners(sides, id).len() > 1).then_some(id);
-        (id, (by_policy.each_ref().map(|kinds| kinds.get(&id).copied()), traits, kept, alone))
+        let kept = [!renamed.contains(&id), pair.is_steady()];
+        let alone = (unique.contains(&id) || pair.owners().count() > 1).then_some(id);
+        (by_policy.each_ref().map(|kinds| kinds.get(&id).copied()), traits, kept, alone)
     })))
 }
 
@@ -156,11 +200,11 @@ fn unique_nodes(side: &Side) -> impl Iterator<Item = NodeId> {
 }
 
 /// Replaces equal values by equal numbers, which count from 0 in the order of appearance.
-fn numbered<K: Ord, V: Ord>(entries: impl IntoIterator<Item = (K, V)>) -> BTreeMap<K, usize> {
-    let mut numbers = BTreeMap::new();
-    let pairs = entries.into_iter().map(|(key, value)| {
+fn numbered<V: Eq + Hash>(values: impl IntoIterator<Item = V>) -> Vec<usize> {
+    let mut numbers = HashMap::new();
+    let number = |value| {
         let unused = numbers.len();
-        (key, *numbers.entry(value).or_insert(unused))
-    });
-    pairs.collect()
+        *numbers.entry(value).or_insert(unused)
+    };
+    values.into_iter().map(number).collect()
 }

@@ -1,8 +1,10 @@
 //! Changes of single nodes.
 
+use std::collections::BTreeSet;
+
 use hydrascale_types::NodeId;
 
-use super::side::{Side, all_ids};
+use super::side::Side;
 
 /// Change of a node; the more important come first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,11 +21,14 @@ pub(super) enum NodeEvent {
     Unpublished,
 }
 
-pub(super) fn compare(sides: &[Side; 2]) -> Vec<(NodeEvent, NodeId)> {
+pub(super) fn compare(
+    sides: &[Side; 2],
+    candidates: &BTreeSet<NodeId>,
+) -> Vec<(NodeEvent, NodeId)> {
     let has_ingress =
         sides.each_ref().map(|side| side.input.engine.ingresses().any(|id| side.is_usable(id)));
     let mut all = Vec::new();
-    for id in all_ids(sides) {
+    for &id in candidates {
         all.extend(events(sides, id).into_iter().map(|event| (event, id)));
         let [old, new] = [0, 1].map(|side: usize| {
             let ports = sides[side].input.engine.funnel_ports(id);

@@ -114,14 +114,22 @@ impl Parts {
         }
     }
 
-    /// Compares each node as its peers get it, and the fields that all netmaps share.
-    pub(super) fn add_nodes(&mut self, contexts: [NodeContext<'_>; 2]) {
+    /// Compares each candidate as its peers get it, and the fields that all netmaps share.
+    pub(super) fn add_nodes(
+        &mut self,
+        contexts: [NodeContext<'_>; 2],
+        candidates: &BTreeSet<NodeId>,
+    ) {
         let [before, after] = contexts;
-        let shared = shared_parts(contexts);
-        for old in before.input.state.nodes() {
-            let Some(new) = after.input.state.node(old.id) else {
-                continue;
-            };
+        let in_both = |id: NodeId| before.input.state.node(id).zip(after.input.state.node(id));
+        for part in shared_parts(contexts) {
+            let ids = before.input.state.nodes().map(|node| node.id);
+            let lasting = Vec::from_iter(ids.filter(|id| in_both(*id).is_some()));
+            if !lasting.is_empty() {
+                self.add(part, &lasting);
+            }
+        }
+        for (old, new) in candidates.iter().copied().filter_map(in_both) {
             let fields = changed_fields(&entry(before, old), &entry(after, new));
             let has_other_routes = before.input.primary(old.id) != after.input.primary(old.id)
                 || differs(contexts, |context| context.input.services.has_host(old.id));
@@ -129,8 +137,7 @@ impl Parts {
                 differs(contexts, |context| user_profile(&context.input.state, owner(new)));
             let parts = (fields.into_iter().map(Part::NodeField))
                 .chain(has_other_routes.then_some(Part::Routes))
-                .chain(has_other_profile.then_some(Part::Profile))
-                .chain(shared.iter().cloned());
+                .chain(has_other_profile.then_some(Part::Profile));
             parts.for_each(|part| self.add(part, &[old.id]));
         }
     }

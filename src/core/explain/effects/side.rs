@@ -8,8 +8,9 @@ use hydrascale_netmap::dns::profiles_of;
 use hydrascale_netmap::{NetmapInput, NodeContext};
 use hydrascale_policy::StandIn;
 use hydrascale_policy::inbound::{Inbound, InboundReader};
-use hydrascale_types::{Meter, NodeId, UserId};
+use hydrascale_types::{Meter, NodeId, RegionId, UserId};
 use ipnet::IpNet;
+use smallvec::SmallVec;
 
 /// Steps that it takes to test one rule, router or route for a node.
 const TEST_STEPS: usize = 8;
@@ -29,8 +30,11 @@ pub(super) struct Side {
 pub(super) struct Device {
     pub(super) owner: Option<UserId>,
     /// Addresses that peers get; none while the node cannot connect.
-    pub(super) addresses: Vec<IpAddr>,
+    pub(super) addresses: SmallVec<IpAddr, 2>,
     pub(super) is_expired: bool,
+    pub(super) runs_ssh: bool,
+    /// Region by which it is matched with routers.
+    pub(super) region: Option<RegionId>,
     /// Targets of its DNS profiles.
     pub(super) profiles: Arc<[String]>,
 }
@@ -60,10 +64,15 @@ impl Side {
         input.engine = Arc::new(input.engine.with_stand_ins(stand_ins));
         let mut devices = self.devices.clone();
         for (id, stand_in) in stand_ins {
-            devices
-                .insert(*id, Device { addresses: stand_in.addresses.clone(), ..Device::default() });
+            devices.insert(
+                *id,
+                Device {
+                    addresses: stand_in.addresses.iter().copied().collect(),
+                    ..Device::default()
+                },
+            );
         }
-        Self { input, devices, carriers: self.carriers.clone(), routing_steps: self.routing_steps }
+        Self { input, devices, carriers: self.carriers.clone(), ..*self }
     }
 
     pub(super) fn addresses(&self, id: NodeId) -> &[IpAddr] {
@@ -137,7 +146,7 @@ fn devices(context: NodeContext<'_>, meter: &Meter) -> BTreeMap<NodeId, Device> 
     let targets = state.dns_profiles().iter().map(|profile| groups.get(&profile.target));
     let profile_steps: usize = targets.map(|group| TEST_STEPS + group.map_or(0, Vec::len)).sum();
     let mut by_owner: BTreeMap<_, Arc<[String]>> = BTreeMap::new();
-    let mut devices = BTreeMap::new();
+    let mut devices = Vec::with_capacity(state.node_count());
     for node in state.nodes() {
         let profiles = by_owner.entry((node.user_id, &node.tags)).or_insert_with(|| {
             meter.add(profile_steps);
@@ -151,11 +160,13 @@ fn devices(context: NodeContext<'_>, meter: &Meter) -> BTreeMap<NodeId, Device> 
             owner: node.user_id.filter(|_| !node.is_tagged()),
             addresses: addresses.into_iter().flatten().filter(|_| is_usable).collect(),
             is_expired: node.is_expired(context.now),
+            runs_ssh: !node.hostinfo.ssh_host_keys.is_empty(),
+            region: state.routing_region(node.id),
             profiles: Arc::clone(profiles),
         };
-        devices.insert(node.id, device);
+        devices.push((node.id, device));
     }
-    devices
+    BTreeMap::from_iter(devices)
 }
 
 /// Returns the IDs of the nodes of either side.

@@ -492,6 +492,36 @@ fn route(net: &mut Tailnet, node: NodeId, prefix: &str) {
     net.set_routes(node, &[prefix]);
 }
 
+#[test]
+fn a_change_that_keeps_the_rules_has_the_same_effects_for_less_work() {
+    let changes: [fn(&mut Tailnet); 2] = [
+        |net| net.rename(LAPTOP, "other"),
+        |net| net.set_extra_record("wiki.example.com", "10.0.0.1"),
+    ];
+    for change in changes {
+        let mut net = tailnet();
+        let before = input(&net);
+        net.take_change();
+        change(&mut net);
+        let (followed, _) = before.follow(1, Arc::new(net.state.clone()), net.take_change());
+        let [(short, short_steps), (complete, complete_steps)] =
+            [followed, input(&net)].map(|after| {
+                let meter = meter_for([&before, &after]);
+                let comparison = Comparison::within(
+                    [&before, &after],
+                    &Authority::UNLIMITED,
+                    &config(),
+                    net.now,
+                    &meter,
+                );
+                (json!(comparison.effects(&Authority::UNLIMITED)), meter.usage())
+            });
+        assert_eq!(short, complete);
+        assert_ne!(short["netmaps"]["total"], 0);
+        assert!(short_steps < complete_steps, "{short_steps} of {complete_steps}");
+    }
+}
+
 fn input(net: &Tailnet) -> NetmapInput {
     let input = NetmapInput::of(0, Arc::new(net.state.clone()));
     assert!(input.engine.parse_errors().is_none(), "{:?}", input.engine.parse_errors());

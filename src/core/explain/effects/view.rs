@@ -1,6 +1,7 @@
 //! The part of a comparison that one caller may read. Totals, risks and the fingerprint are computed
 //! from this part alone.
 
+use std::cell::LazyCell;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -159,8 +160,8 @@ impl<'a> View<'a> {
     /// Returns the sum of the hashes of all entries, so that their order does not matter.
     fn fingerprint(&self) -> String {
         let reader = self.reader;
-        let [real, potential] = [&self.all.access.cohorts, &self.all.potential.cohorts]
-            .map(|cohorts| self.cohort_hashes(cohorts));
+        let real = LazyCell::new(|| self.cohort_hashes(&self.all.access.cohorts));
+        let potential = LazyCell::new(|| self.cohort_hashes(&self.all.potential.cohorts));
         let rows = self.rows.iter().map(|row| {
             let ends = [&row.from, &row.to].map(|group| group_key(group, &real));
             json!([row.direction as u8, ends, row.services.texts(), row.owners])
