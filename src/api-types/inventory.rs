@@ -1,7 +1,7 @@
-//! Views of the nodes for programs that display them: a list that is loaded in parts, the connection
-//! of a node, and Funnel.
+//! Views of the nodes for programs that display them: a search, a list that is loaded in parts, the
+//! connection of a node, and Funnel.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hydrascale_state::rights::Area::Devices;
 use hydrascale_types::Timestamp;
@@ -11,12 +11,31 @@ use utoipa::ToSchema;
 use crate::Method::{Get, Post};
 use crate::Permission::Read;
 use crate::nodes::NODE_ID;
+use crate::parameter::Kind::{Count, Flag, OneOf, Text};
+use crate::parameter::query;
 use crate::schema::Time;
 use crate::v2::devices::DeviceJson;
 use crate::{Endpoint, NoBody, NodeJson};
 
 /// Maximum size of a request: the digests of about 80,000 chunks.
 const DIGESTS_BYTES_MAX: usize = 2 * 1024 * 1024;
+
+pub const SEARCH_NODES: Endpoint<NoBody, NodePage> =
+    Endpoint::v1(Get, "/inventory", Read(Devices), "node.list")
+        .openapi("searchNodes", "Search the nodes, and return one page of them")
+        .parameters(&[
+            query("q", Text, "Words that must all match, such as `web user:ann -is:connected`."),
+            query("sort", OneOf(&SORT_ORDERS), "Order of the nodes; the default is name."),
+            query("descending", Flag, "Reverse the order."),
+            query("limit", Count, "Maximum number of nodes; all if absent."),
+            query("after", Text, "The field next of the previous page."),
+            query("facets", Flag, "Count the values by which the nodes can be filtered."),
+        ])
+        .for_limited_keys();
+
+/// Values of the parameter `sort`.
+pub const SORT_ORDERS: [&str; 7] =
+    ["name", "id", "owner", "address", "system", "lastSeen", "expiry"];
 
 pub const LIST_NODE_CHANGES: Endpoint<ChangesRequest, NodeChanges> =
     Endpoint::v1(Post, "/inventory", Read(Devices), "node.list")
@@ -32,6 +51,47 @@ pub const GET_NODE_CONNECTION: Endpoint<NoBody, ConnectionResponse, 1> =
 pub const GET_FUNNEL: Endpoint<NoBody, FunnelResponse> =
     Endpoint::v1(Get, "/funnel", Read(Devices), "funnel.get")
         .openapi("getFunnel", "List the nodes that Funnel publishes");
+
+/// Pages neither repeat nor omit a node, unless the value by which it is sorted changes meanwhile.
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+pub struct NodePage {
+    pub nodes: Vec<FoundNode>,
+    /// Value of `after` for the next page; null on the last one.
+    pub next: Option<String>,
+    /// Number of matching nodes on earlier pages.
+    pub offset: usize,
+    /// Number of matching nodes on all pages.
+    pub matching: usize,
+    /// Number of matching nodes that are connected and can be reached.
+    pub connected: usize,
+    /// Number of matching nodes whose client is older than the recommended one.
+    pub outdated: usize,
+    /// Null unless they were requested.
+    pub facets: Option<NodeFacets>,
+}
+
+/// Node in the forms of both APIs.
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct FoundNode {
+    pub node: NodeJson,
+    /// Null for a key that is limited to users or tags.
+    pub device: Option<DeviceJson>,
+}
+
+/// Numbers of nodes that the caller may read, whatever the query. A map has at most the 100 most
+/// frequent values.
+#[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
+pub struct NodeFacets {
+    pub total: usize,
+    /// By the values of `is:`.
+    pub states: BTreeMap<String, usize>,
+    pub users: BTreeMap<String, usize>,
+    pub tags: BTreeMap<String, usize>,
+    pub systems: BTreeMap<String, usize>,
+    pub versions: BTreeMap<String, usize>,
+    /// Connected nodes by the name of their home relay.
+    pub relays: BTreeMap<String, usize>,
+}
 
 #[derive(Clone, Default, Serialize, Deserialize, ToSchema)]
 pub struct ChangesRequest {

@@ -215,6 +215,9 @@ pub struct PreAuthKeyJson {
     /// Why a valid key admits no nodes, and what to do; only in a list with `details`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped: Option<String>,
+    /// Nodes that registered with it; only in a list with `details`, for a caller who may read them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nodes: Option<KeyNodes>,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub description: String,
     /// Caller that created the key; only in a list with `details`.
@@ -226,6 +229,15 @@ pub struct PreAuthKeyJson {
 fn end_of(key: &PreAuthKey) -> Option<Timestamp> {
     let revoked_at = key.revoked.then_some(key.revoked_at.unwrap_or(key.created_at));
     key.expires_at.into_iter().chain(revoked_at).min()
+}
+
+/// Number of the nodes of a pre-auth key, and the first of them by name.
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct KeyNodes {
+    pub count: usize,
+    pub first_id: String,
+    pub first_name: String,
 }
 
 impl PreAuthKeyJson {
@@ -253,6 +265,7 @@ impl PreAuthKeyJson {
             expiration: end_of(key),
             revoked: key.revoked,
             stopped: None,
+            nodes: None,
             created_at: key.created_at,
             acl_tags: key.tags.clone(),
             preapproved: key.preapproved,

@@ -56,6 +56,6 @@ pub use self::endpoint::{
 };
 pub use self::id::IdText;
 pub use self::json::{
-    ApiKeyJson, Empty, GuestJson, NodeJson, NodeView, PreAuthKeyJson, ROLES, UserJson, Warnings,
-    role_name,
+    ApiKeyJson, Empty, GuestJson, KeyNodes, NodeJson, NodeView, PreAuthKeyJson, ROLES, UserJson,
+    Warnings, role_name,
 };

@@ -24,8 +24,10 @@ pub const LIST_NODES: Endpoint<NoBody, NodesResponse> =
         .grpc("ListNodes")
         .parameters(&[
             query("user", Text, "Filter by the name of the owner."),
+            query("userId", Id, "Filter by the ID of the owner."),
             query("name", Text, "Filter by the name, the MagicDNS name or an address."),
             query("waiting", Flag, "Filter by awaitsApproval."),
+            query("routes", Flag, "Only nodes with an advertised or an approved route."),
             query("unapprovedRoutes", Flag, "Only nodes that advertise an unapproved route."),
         ])
         .for_limited_keys();

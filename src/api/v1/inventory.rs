@@ -1,6 +1,11 @@
 //! Routes `/inventory`, `/node/{id}/connection` and `/funnel`.
 
 mod chunks;
+mod facets;
+mod filter;
+mod search;
+#[cfg(test)]
+mod tests;
 
 use axum::http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
@@ -9,8 +14,10 @@ use hydrascale_api_types::inventory::{
     self as endpoints, ChangesRequest, ConnectionResponse, FunnelProblemJson, FunnelResponse,
     NodeConnection,
 };
+use hydrascale_state::Node;
 
 pub(crate) use self::chunks::Chunks;
+use self::search::Search;
 use super::nodes::find;
 use crate::blocking::run_blocking;
 use crate::body::RawBody;
@@ -23,20 +30,47 @@ const ZSTD_LEVEL: i32 = 1;
 
 pub(crate) fn routes() -> Routes {
     Routes::default()
+        .serve_raw(endpoints::SEARCH_NODES, search)
         .serve_raw(endpoints::LIST_NODE_CHANGES, changes)
         .serve(endpoints::GET_NODE_CONNECTION, connection)
         .serve(endpoints::GET_FUNNEL, funnel)
 }
 
+async fn search(call: Call, _: Path<0>, _: RawBody<NoBody>) -> ApiResult<Response> {
+    let search = Search::of(&call.params()?, !call.caller().is_limited_key())?;
+    let is_lookup = search.is_lookup();
+    let state = call.state();
+    let respond = respond_with(call.clone(), move |call| {
+        let base_domain = &call.streams().config().dns.base_domain;
+        let sees = |node: &Node| call.caller().sees(node.user_id, &node.tags);
+        serde_json::to_vec(&search.run(&state, base_domain, call.now(), sees))
+    });
+    match is_lookup {
+        true => respond.await,
+        false => Ok(call.run_as_expensive(async { respond.await.into_response() }).await),
+    }
+}
+
 async fn changes(call: Call, _: Path<0>, body: RawBody<ChangesRequest>) -> ApiResult<Response> {
     let body = body.json().await?;
+    let mut chunks = call.inventory().lock_owned().await;
+    respond_with(call, move |call| {
+        chunks.update(call.newest_state(), &call.streams().config().dns.base_domain)?;
+        chunks.changes(body.known.unwrap_or_default())
+    })
+    .await
+}
+
+/// Runs `encode` on a blocking thread, and compresses its JSON if the caller accepts that.
+async fn respond_with(
+    call: Call,
+    encode: impl FnOnce(&Call) -> serde_json::Result<Vec<u8>> + Send + 'static,
+) -> ApiResult<Response> {
     let accepted = call.headers().get(ACCEPT_ENCODING).and_then(|header| header.to_str().ok());
     let compress =
         accepted.is_some_and(|list| list.split(',').any(|encoding| encoding.trim() == "zstd"));
-    let mut chunks = call.inventory().lock_owned().await;
     let encode = move || {
-        chunks.update(call.newest_state(), &call.streams().config().dns.base_domain)?;
-        let json = chunks.changes(body.known.unwrap_or_default())?;
+        let json = encode(&call)?;
         if compress { zstd::bulk::compress(&json, ZSTD_LEVEL) } else { Ok(json) }
     };
     let body = run_blocking(encode).await?.map_err(|error| {

@@ -56,34 +56,56 @@ pub(crate) fn node_after(call: &Call, id: NodeId, view: NodeView<'_>) -> ApiResu
 async fn list(call: Call, _: Path<0>, _: RawBody<NoBody>) -> ApiResult<Response> {
     let state = call.state();
     let params = call.params()?;
-    let user = user_filter(&call, &state, &params)?;
+    let user = user_filter(&call, &state, &params)?.or(params.id("userId")?.map(UserId));
+    let is_router = params.flag("routes")?;
     let waiting = params.optional_flag("waiting")?;
     let named = params.text("name").map(|text| named_node(&call, &state, text));
     let needs_routes = params.flag("unapprovedRoutes")?;
-    let is_filtered = user.is_some() || waiting.is_some() || named.is_some() || needs_routes;
+    let is_filtered =
+        user.is_some() || waiting.is_some() || named.is_some() || needs_routes || is_router;
     if !is_filtered && !call.caller().is_limited_key() {
         return call.node_list().respond(&call).await;
     }
     let caller = call.caller().clone();
     let now = call.now();
     let list = run_blocking(move || {
-        let routes = RouteTable::of(&state);
-        let nodes = state
-            .nodes()
-            .filter(|node| named.is_none_or(|id| id == Some(node.id)))
-            .filter(|node| user.is_none() || node.user_id == user)
-            .filter(|node| caller.sees(node.user_id, &node.tags))
-            .filter(|node| waiting.is_none_or(|waiting| node.awaits_approval == waiting))
-            .filter(|node| !needs_routes || has_unapproved_route(node))
-            .map(|node| NodeJson::new(&state, node, NodeView::List(&routes), now))
-            .collect();
-        Json(NodesResponse { nodes }).into_response()
+        let mut nodes = match (named, user) {
+            (Some(id), _) => Vec::from_iter(id.and_then(|id| state.node(id))),
+            (None, Some(user)) => state.nodes_by_user(user).collect(),
+            (None, None) if needs_routes => state.nodes_offering_routes().collect(),
+            (None, None) => state.nodes().collect(),
+        };
+        nodes.retain(|node| {
+            (user.is_none() || node.user_id == user)
+                && waiting.is_none_or(|waiting| node.awaits_approval == waiting)
+                && (!is_router || has_routes(node))
+                && (!needs_routes || has_unapproved_route(node))
+                && caller.sees(node.user_id, &node.tags)
+        });
+        let routes = route_table(&state, nodes.iter().map(|node| &***node));
+        let encode = |node: &Arc<Node>| NodeJson::new(&state, node, NodeView::List(&routes), now);
+        Json(NodesResponse { nodes: nodes.into_iter().map(encode).collect() }).into_response()
     });
     let list = async { list.await.into_response() };
     Ok(call.run_as_expensive(list).await)
 }
 
-fn has_unapproved_route(node: &Node) -> bool {
+/// Returns a table that is right for these nodes. It is empty unless one of them is a router.
+pub(super) fn route_table<'a>(
+    state: &State,
+    mut nodes: impl Iterator<Item = &'a Node>,
+) -> RouteTable {
+    match nodes.any(|node| !node.approved_routes.is_empty()) {
+        true => RouteTable::of(state),
+        false => RouteTable::default(),
+    }
+}
+
+pub(super) fn has_routes(node: &Node) -> bool {
+    !node.hostinfo.routable_ips.is_empty() || !node.approved_routes.is_empty()
+}
+
+pub(super) fn has_unapproved_route(node: &Node) -> bool {
     let mut offered = node.hostinfo.routable_ips.iter();
     offered.any(|route| node.approved_routes.binary_search(route).is_err())
 }

@@ -1,13 +1,16 @@
 //! Routes under `/preauthkey`.
 
+use std::collections::HashMap;
+
 use hydrascale_api_types::preauthkeys::{
     self as endpoints, CreateRequest, ExpireRequest, KeyResponse, KeysResponse,
 };
-use hydrascale_api_types::{IdText, NoBody, PreAuthKeyJson, Warnings};
+use hydrascale_api_types::{IdText, KeyNodes, NoBody, PreAuthKeyJson, Warnings};
 use hydrascale_proto::state::v1::command::Op;
 use hydrascale_proto::state::v1::{CreatePreAuthKey, DeletePreAuthKey, ExpirePreAuthKey};
+use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::secret::{SecretKind, SecretText};
-use hydrascale_state::{Entity, Part, State};
+use hydrascale_state::{Entity, Node, Part, State};
 use hydrascale_types::Timestamp;
 
 use super::creators::deletion_warnings;
@@ -33,11 +36,17 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<KeysResponse> {
     let params = call.params()?;
     let user = params.id("user")?;
     let has_details = params.flag("details")?;
+    let nodes = if has_details { nodes_by_key(call.caller(), &state) } else { HashMap::new() };
     let pre_auth_keys = state
         .pre_auth_keys()
         .filter(|key| user.is_none_or(|user| key.user_id.is_some_and(|id| id.0 == user)))
         .filter(|key| call.caller().sees(key.user_id, &key.tags))
         .map(|key| PreAuthKeyJson {
+            nodes: nodes.get(&key.id).map(|&(count, first)| KeyNodes {
+                count,
+                first_id: first.id.to_string(),
+                first_name: first.given_name.clone(),
+            }),
             creator: has_details.then(|| key.creator.clone()),
             stopped: has_details
                 .then(|| stop_of(&call, &state, &Entity::AuthKey(key.id)))
@@ -46,6 +55,23 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<KeysResponse> {
         })
         .collect();
     Ok(KeysResponse { pre_auth_keys })
+}
+
+/// Returns for each key the number of its nodes that the caller may read, and the first by name.
+fn nodes_by_key<'a>(caller: &Caller, state: &'a State) -> HashMap<u64, (usize, &'a Node)> {
+    let mut by_key: HashMap<_, (usize, &Node)> = HashMap::new();
+    if !caller.rights().covers(Rights::read(Area::Devices)) {
+        return by_key;
+    }
+    for node in state.nodes().filter(|node| caller.sees(node.user_id, &node.tags)) {
+        let Some(key) = node.pre_auth_key_id else { continue };
+        let (count, first) = by_key.entry(key).or_insert((0, node));
+        *count += 1;
+        if node.given_name < first.given_name {
+            *first = node;
+        }
+    }
+    by_key
 }
 
 /// Creates a pre-auth key. Only this response contains the secret. Without `expiration` the key is

@@ -82,7 +82,7 @@ impl Target for &Route<'_> {
 
 /// Runs a command of this group.
 pub async fn run(command: RoutesCommand, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
-    let answer = context.api()?.call(LIST_NODES.call([])).await?;
+    let answer = context.api()?.call(LIST_NODES.call([]).query("routes", true)).await?;
     let routes: Vec<Route<'_>> = answer.nodes.iter().flat_map(Route::of).collect();
     let (args, is_approved, is_deletion) = match command {
         RoutesCommand::List { node, identifier } => {

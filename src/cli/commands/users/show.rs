@@ -41,7 +41,7 @@ pub(super) async fn run(user: &UserJson, context: &mut Context<'_, '_>) -> anyho
         }
         Err(error) => section.add("Groups", [format!("unknown: {error:#}")]),
     }
-    let listed = if_allowed(api, LIST_NODES.call([])).await?;
+    let listed = if_allowed(api, LIST_NODES.call([]).query("userId", user.id)).await?;
     let nodes = listed.into_iter().flat_map(|response| response.nodes).filter(|node| {
         node.tags.is_empty() && node.user.as_ref().is_some_and(|owner| owner.id == user.id)
     });
