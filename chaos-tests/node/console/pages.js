@@ -113,7 +113,7 @@ module.exports = async ({ open, serverUrl }) => {
     assert.ok(guides.includes(` id="${anchor}"`), `${location}: the guides have no ${anchor}`);
   }
   await showConnections(admin);
-  await scrollThroughNodes(admin);
+  await pageThroughNodes(admin);
   await page.goto(`${serverUrl}/console/guides#grant-temporary-access`);
   await check(admin, 'guide', [/^Console Grant temporary access /]);
   assert.deepEqual(refused, []);
@@ -132,14 +132,11 @@ async function showConnections(admin) {
   assert.match(fs.readFileSync(await file.path(), 'utf8'), /"","tag:ci","ci-7","10\.1\.0\.80","udp","53","1204"/);
 }
 
-/** Only the rows near the screen exist, and they differ in height. */
-async function scrollThroughNodes(admin) {
+async function pageThroughNodes(admin) {
   await admin.visit('nodes');
-  for (const share of [0.3, 0.6, 1]) {
-    await admin.page.evaluate((share) => scrollTo(0, share * document.documentElement.scrollHeight), share);
-    await admin.page.waitForFunction(() =>
-      [150, 600].every((y) => document.elementFromPoint(700, y).closest('tr[data-index]')),
-    );
+  for (const last of [100, 200, 300]) {
+    await admin.see(new RegExp(`^${last - 99} to ${last} of 302`));
+    await admin.click('Next page');
   }
   await admin.seeRow('wiki-2');
 }

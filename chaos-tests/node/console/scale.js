@@ -4,7 +4,6 @@ const { POLICY, administer, ask, createKey, register, setPolicy } = require('./f
 const { summarise, trace } = require('./profile');
 
 const LOADS = 9;
-const SCROLL_STEPS = 100;
 const QUERY = 'host-12 is:disconnected user:alice';
 
 const hosts = (from, to) => Array.from({ length: to - from }, (_, index) => `host-${from + index}`);
@@ -56,20 +55,17 @@ module.exports = async (session) => {
   await admin.goTo('Nodes');
   await admin.see('10,000 nodes');
   await page.waitForLoadState('networkidle');
-  await report('scrolling 10,000 nodes', await page.evaluate(scroll, SCROLL_STEPS));
-  await profile('a step of scrolling', page, () => page.evaluate(scroll, SCROLL_STEPS), SCROLL_STEPS);
-  await admin.seeRow('host-9999');
-  await page.evaluate(() => scrollTo(0, 0));
-  await report('filtering 10,000 nodes', await page.evaluate(type, QUERY));
+  await admin.click('Next page');
+  await admin.see('101 to 200 of 10,000');
+  await admin.seeRow('host-199');
+  await report('typing a filter for 10,000 nodes', await page.evaluate(type, QUERY));
   await admin.see('111 of 10,000 nodes');
-  await profile('a step of filtering', page, () => page.evaluate(type, QUERY), QUERY.length);
 
-  // A read that follows a probe has a query.
   const hasChange = async (reply) =>
     new URL(reply.url()).pathname.endsWith('/inventory') && (await reply.text()).includes('renamed');
-  const [response] = await Promise.all([page.waitForResponse(hasChange), administer('nodes rename -i 5000 renamed')]);
-  const [sent, received] = [response.request().postData().length, (await response.body()).length];
-  await ask({ measured: ['one change among 10,000 nodes', `${sent} bytes sent, ${received} received`] });
+  await admin.fill('Search', '');
+  const [response] = await Promise.all([page.waitForResponse(hasChange), administer('nodes rename -i 5000 a-renamed')]);
+  await ask({ measured: ['one change among 10,000 nodes', `${(await response.body()).length} bytes received`] });
 };
 
 function watchFirstView() {
@@ -78,17 +74,6 @@ function watchFirstView() {
     const check = () => document.querySelector('tbody a') && painted().then(() => resolve(performance.now()));
     new MutationObserver(check).observe(document, { childList: true, subtree: true });
   });
-}
-
-async function scroll(steps) {
-  const times = [];
-  for (let step = 1; step <= steps; step++) {
-    const start = performance.now();
-    scrollTo(0, (document.documentElement.scrollHeight * step) / steps);
-    await painted();
-    times.push(performance.now() - start);
-  }
-  return times;
 }
 
 async function type(query) {

@@ -106,4 +106,29 @@ async function stolenOldEntry({ admin, serverUrl }) {
   assert.ok((await nodes(admin)).some((node) => node.givenName === 'returned'));
 }
 
-exports.nodeRows = [extendedKey, expiredNodeAmongAll, crowdedRow, deletedSearch, stolenOldEntry];
+async function severalPages({ admin }) {
+  await register(Array.from({ length: 120 }, (_, index) => `batch-${index + 1}`));
+  await admin.select();
+  const isPage = (response) => response.url().includes('/inventory?q=batch');
+  const [response] = await Promise.all([admin.page.waitForResponse(isPage), admin.fill('Search', 'batch')]);
+  assert.equal((await response.json()).nodes.length, 100);
+  await admin.see('1 to 100 of 120');
+  await administer('nodes delete batch-1');
+  await admin.click('Next page');
+  await admin.seeRow('batch-101');
+  await admin.seeRow('batch-120');
+  await admin.field('Select all').check();
+  await admin.click('Select all 119');
+  await admin.see(/119 selected/);
+  await admin.fill('Search', 'batch-12');
+  await admin.see(/^2 of \d+ nodes, 2 selected/);
+  await admin.click('Remove');
+  await admin.confirm('Remove');
+  await admin.see(/^0 of \d+ nodes/);
+  assert.equal((await nodes(admin)).filter((node) => node.givenName.startsWith('batch-')).length, 117);
+  await admin.fill('Search', '');
+  for (const { id, givenName } of await nodes(admin))
+    if (givenName.startsWith('batch-')) await send(admin, `DELETE /v1/node/${id}`);
+}
+
+exports.nodeRows = [extendedKey, expiredNodeAmongAll, crowdedRow, deletedSearch, stolenOldEntry, severalPages];

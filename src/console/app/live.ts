@@ -82,6 +82,12 @@ export function hurry(path: string) {
   if (entry) entry.notBefore = Math.min(entry.notBefore, entry.confirmedAt + PROBE_INTERVAL_MS);
 }
 
+/** Makes the next `read` of a path load it again, because its loader would request something else. */
+export function refresh(path: string) {
+  const entry = entries.get(path);
+  if (entry) Object.assign(entry, { generation: undefined, notBefore: 0 });
+}
+
 /** Sends a request that changes something, after a question if it is risky, and loads the page's data again. */
 export async function change<T>(request: string, body?: unknown, options: ChangeOptions<T> = {}): Promise<T> {
   try {

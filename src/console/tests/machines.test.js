@@ -4,8 +4,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { toCsv } from '../app/machines/csv';
 import { diagnose } from '../app/machines/diagnosis';
-import { facetsOf, toggled } from '../app/machines/facets';
-import { parseFilter } from '../app/machines/filter';
+import { facetsOf, toggled, withLocalDays } from '../app/machines/facets';
+import { isConnected } from '../app/machines/filter';
 import { guidesFor } from '../app/machines/guides';
 import { offersOf } from '../app/machines/routes';
 import { inDays } from '../app/text';
@@ -30,17 +30,27 @@ test('an export contains no formula', () => {
     assert.ok(toCsv([machine({ name })]).includes(`"laptop",${cell},"alice"`), name);
 });
 
-test('the count of a choice is the number of nodes that its word finds', () => {
-  const machines = [
-    machine({ recommendedVersion: '1.92.0' }, { clientVersion: '1.90.10', os: 'macOS' }),
-    machine({ tags: ['tag:web', 'tag:db'], expiry: inDays(2) }, { sshEnabled: true }),
-    machine({ user: { name: 'Bob', suspensionReason: 'a reason' } }),
-  ];
-  for (const { key, choices } of facetsOf(machines)) {
-    assert.ok(choices.length > 0, key);
-    for (const { value, count } of choices)
-      assert.equal(machines.filter(parseFilter(toggled('', key, value))).length, count, `${key}:${value}`);
-  }
+test('a menu has the choices that match a node, with their words', () => {
+  const counts = {
+    states: { expired: 2 },
+    users: { Bob: 1 },
+    tags: { 'tag:db': 3 },
+    systems: { linux: 4 },
+    versions: {},
+  };
+  const choices = facetsOf(counts).flatMap(({ key, choices }) =>
+    choices.map(({ value, label, count }) => `${toggled('', key, value)} ${label} ${count}`),
+  );
+  assert.deepEqual(choices, ['is:expired Key expired 2', 'user:bob Bob 1', 'tag:db tag:db 3', 'os:linux Linux 4']);
+});
+
+test('only the days of lastseen become times', () => {
+  const start = new Date(2026, 0, 31).toJSON();
+  assert.equal(
+    withLocalDays('<2026-01-31 -lastseen:connected,<2026-01-31'),
+    `<2026-01-31 -lastseen:connected,<${start}`,
+  );
+  assert.equal(withLocalDays('lastseen:>2026-13-45'), 'lastseen:>2026-13-45');
 });
 
 test('a choice changes only its own word of the query', () => {
@@ -59,7 +69,7 @@ test('each obstacle is explained, and its node is not connected', () => {
   const causes = (node) => diagnose(node).flatMap((check) => check.problem?.[0] ?? []);
   for (const [node, cause] of cases) {
     assert.match(causes(node).join(), cause);
-    assert.ok(!parseFilter('is:connected')(node));
+    assert.ok(!isConnected(node));
   }
   assert.deepEqual(causes(machine()), []);
 });
@@ -85,10 +95,4 @@ test('each guide names the server, and shares no key', () => {
     assert.equal(code.includes('SECRET'), key !== 'none', system);
     assert.ok(!share?.[0].includes('SECRET'), system);
   }
-});
-
-test('the search finds a node by its DNS name, but not every node by the domain', () => {
-  const finds = (query) => parseFilter(query)(machine({}, { name: 'laptop.tail.test' }));
-  for (const query of ['laptop.tail.test', 'Laptop.Tail.Test.', 'laptop.t']) assert.equal(finds(query), true, query);
-  for (const query of ['test', 'other.tail.test']) assert.equal(finds(query), false, query);
 });

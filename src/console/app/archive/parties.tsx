@@ -1,7 +1,7 @@
 // People and nodes as they were at the time of a record.
 
 import { can } from '../live';
-import { readMachines } from '../machines/list';
+import { readMachine } from '../machines/list';
 import type { Party } from '../openapi';
 import { Chip } from '../ui';
 import { userLink } from '../users/list';
@@ -16,7 +16,7 @@ export function Owner({ of: party }: { of: Party }) {
 
 /** Links to the node if it still exists. */
 export const NodeName = ({ of: { node, nodeId } }: { of: Party }) =>
-  readMachines().data?.some(({ id }) => id === nodeId) ? <a href={`#/nodes/${nodeId}`}>{node}</a> : node;
+  readMachine(nodeId ?? '').data ? <a href={`#/nodes/${nodeId}`}>{node}</a> : node;
 
 export const Source = ({ of: party }: { of: Party }) => (
   <>

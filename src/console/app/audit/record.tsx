@@ -3,7 +3,7 @@
 import './audit.css';
 import { useState } from 'preact/hooks';
 import { can, read } from '../live';
-import { readMachines } from '../machines/list';
+import { readMachine } from '../machines/list';
 import type { GetPolicyVersionResponse, ListUsersResponse } from '../openapi';
 import { diff } from '../policy/diff';
 import { count, withoutControls } from '../text';
@@ -39,9 +39,9 @@ function lookUp({ kind, id }: Mention): { name?: string; href?: string } {
   if (kind === 'service') return { name: id, href: can('services:read') ? `#/services/${id}` : undefined };
   if (kind === 'recording') return { href: `#/sessions/${id}` };
   const users = kind === 'user' && can('users:read') ? read<ListUsersResponse>('/v1/user').data?.users : undefined;
-  const machines = kind === 'node' ? readMachines().data : undefined;
+  const machine = kind === 'node' ? readMachine(id).data : undefined;
   const user = users?.find((other) => other.id === id);
-  const name = user ? userName(user) : machines?.find((machine) => machine.id === id)?.givenName;
+  const name = user ? userName(user) : machine?.givenName;
   return name ? { name, href: `#/${kind === 'node' ? 'nodes' : 'users'}/${id}` } : {};
 }
 

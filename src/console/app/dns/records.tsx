@@ -5,13 +5,12 @@ import { path } from '../api';
 import { DialogButton, type Field, type Values, dialogItem, showWarnings } from '../form';
 import { can, change, read } from '../live';
 import { Menu } from '../menu';
-import { readMachines } from '../machines/list';
+import { readSuggestions } from '../machines/list';
 import type { CreateDnsRecordResponse, DnsRecord, ListDnsRecordsResponse } from '../openapi';
 import { previewed } from '../preview';
 import { Table } from '../table';
 import { Badge, Loaded, Section } from '../ui';
 
-const SUGGESTIONS_MAX = 1000;
 const ORIGINS = { config: 'Configuration file', file: 'Records file', api: 'Console or API' };
 
 const COLUMNS = {
@@ -59,9 +58,7 @@ const fields = (old?: DnsRecord): Field[] => [
     label: 'Value',
     value: old?.value,
     hint: 'An IPv4 or IPv6 address. For an alias, the name of a node, or svc:NAME.',
-    suggestions: readMachines()
-      .data?.slice(0, SUGGESTIONS_MAX)
-      .map((machine) => machine.givenName),
+    suggestions: readSuggestions().names,
   },
 ];
 

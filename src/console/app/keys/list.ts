@@ -2,16 +2,13 @@
 
 import { now } from '../clock';
 import { type Resource, can, live, read } from '../live';
-import { readMachines } from '../machines/list';
 import type * as Api from '../openapi';
 import type { ListKeysResponse } from '../openapi_v2';
 import { hasPassed } from '../text';
-import type { Machine } from '../types';
 import { prefixOf } from './origin';
 
 export interface AuthKey extends Api.PreAuthKey {
   isValid: boolean;
-  machines: Machine[];
 }
 
 export interface ApiKey extends Api.ApiKey {
@@ -33,15 +30,12 @@ export const hasExpired = ({ expiration = null }: AuthKey | ApiKey) => hasPassed
 export function readAuthKeys(): Resource<AuthKey[]> {
   if (!can('auth_keys:read')) return { data: [] };
   const { data, error } = read<{ preAuthKeys: AuthKey[] }>('/v1/preauthkey?details=true');
-  const machines = new Map(data?.preAuthKeys.map((key) => [key.id, [] as Machine[]]));
-  for (const machine of readMachines().data ?? []) machines.get(machine.preAuthKey?.id ?? '')?.push(machine);
   function complete(stored: AuthKey): AuthKey {
     // This list has the year 1 for an auth key without an expiry.
     const key = { ...stored, expiration: stored.expiration?.startsWith('0001') ? null : stored.expiration };
     return {
       ...key,
       isValid: !hasExpired(key) && (key.reusable || !key.used),
-      machines: machines.get(key.id)!,
     };
   }
   return { data: data?.preAuthKeys.map(complete).reverse(), error };

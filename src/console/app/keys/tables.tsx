@@ -2,12 +2,12 @@
 
 import { Ban, MonitorSmartphone } from 'lucide-preact';
 import type { ComponentChildren } from 'preact';
-import { dialogItem, openDialog } from '../form';
+import { dialogItem } from '../form';
 import { can } from '../live';
 import { Menu } from '../menu';
+import { link } from '../route';
 import { Table } from '../table';
 import { count } from '../text';
-import type { Machine } from '../types';
 import { Badge, Chip, Time } from '../ui';
 import { readUsers, userLink } from '../users/list';
 import { revokeAsStolen, revokeCredential } from './lineage';
@@ -55,17 +55,7 @@ function revoke(key: Key, name: string, route: string, effect: string) {
   return !hasExpired(key) && dialogItem('Revoke', dialog, { icon: Ban, isDestructive: true });
 }
 
-const machineLink = (machine: Machine) => <a href={`#/nodes/${machine.id}`}>{machine.givenName}</a>;
 const nameOf = (key: AuthKey) => key.description || prefixOf(key.key);
-
-function showMachines(key: AuthKey) {
-  addEventListener('hashchange', () => document.querySelector('dialog')?.close(), { once: true });
-  const columns = { Node: machineLink, Registered: (machine: Machine) => <Time at={machine.createdAt} /> };
-  openDialog({
-    title: `Nodes registered with ${nameOf(key)}`,
-    content: <Table rows={key.machines} columns={columns} empty="" />,
-  });
-}
 
 const AUTH_COLUMNS = {
   Key: {
@@ -88,22 +78,27 @@ const AUTH_COLUMNS = {
     ].map((label) => label && <Badge>{label}</Badge>),
 };
 
+const machineCount = (key: AuthKey) => key.nodes?.count ?? 0;
+
 const MACHINES = {
-  key: (key: AuthKey) => key.machines.length,
-  cell: ({ machines }: AuthKey) =>
-    machines.length === 0 ? (
-      <span class="quiet">None</span>
+  key: machineCount,
+  cell: ({ nodes }: AuthKey) =>
+    nodes ? (
+      [
+        <a href={`#/nodes/${nodes.firstId}`}>{nodes.firstName}</a>,
+        nodes.count > 1 && <span class="quiet"> and {nodes.count - 1} more</span>,
+      ]
     ) : (
-      [machineLink(machines[0]), machines.length > 1 && <span class="quiet"> and {machines.length - 1} more</span>]
+      <span class="quiet">None</span>
     ),
 };
 
 export function AuthKeyTable({ keys, empty }: { keys: AuthKey[]; empty: ComponentChildren }) {
   const items = (key: AuthKey) => [
-    key.machines.length > 1 && {
-      label: `Show ${count(key.machines.length, 'node')}`,
+    machineCount(key) > 1 && {
+      label: `Show ${count(machineCount(key), 'node')}`,
       icon: MonitorSmartphone,
-      onSelect: () => showMachines(key),
+      onSelect: () => (location.hash = link('nodes', { q: `keyid:${key.id}` })),
     },
     can('auth_keys') && revoke(key, nameOf(key), '/v1/preauthkey/expire', 'Nodes that joined with it stay connected.'),
     revokeAsStolen(`auth-key:${key.id}`, nameOf(key)),

@@ -3,7 +3,7 @@
 import './add.css';
 import { LoaderCircle } from 'lucide-preact';
 import type { ComponentChildren } from 'preact';
-import { useRef, useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { ApiError } from '../api';
 import { type Field, Form, type Values, openDialog } from '../form';
 import { type Resource, can, change, hurry, live } from '../live';
@@ -20,7 +20,7 @@ import { canGiveTag } from './owners';
 import { isConnected } from './filter';
 import { type Guide, guidesFor } from './guides';
 import { Labels, MachineLink } from './labels';
-import { readMachines } from './list';
+import { findMachines, readFound, searchPath } from './list';
 import { QrCode } from './qr';
 
 const KEY_LIFETIME_MS = 86_400_000;
@@ -172,11 +172,18 @@ async function createKey({ name, user, reusable }: Values) {
 
 /** Shows the machines that have joined since the dialog was opened. */
 function Arrivals() {
-  hurry('/v1/inventory');
-  const machines = readMachines().data;
-  const known = useRef<Set<string> | undefined>(undefined);
-  known.current ??= machines && new Set(machines.map((machine) => machine.id));
-  const added = machines?.filter((machine) => !known.current!.has(machine.id)) ?? [];
+  const newest = { sort: 'id', descending: true, limit: ARRIVALS_MAX };
+  hurry(searchPath(newest));
+  // An earlier dialog may have left an outdated list, so the start is requested.
+  const [lastId, setLastId] = useState<bigint | undefined>(undefined);
+  useEffect(() => {
+    if (!can('devices:core:read')) return;
+    findMachines({ ...newest, limit: 1 }).then(
+      ([last]) => setLastId(BigInt(last?.id ?? 0)),
+      () => {},
+    );
+  }, []);
+  const added = readFound(newest).data?.filter(({ id }) => lastId !== undefined && BigInt(id) > lastId) ?? [];
   const arrival = (machine: Machine) => (
     <Notice key={machine.id} tone={isConnected(machine) ? 'good' : 'plain'}>
       <MachineLink machine={machine} /> {isConnected(machine) ? 'is connected' : 'has registered'} with the address{' '}
@@ -185,7 +192,7 @@ function Arrivals() {
   );
   return (
     <>
-      {added.slice(-ARRIVALS_MAX).map(arrival)}
+      {added.toReversed().map(arrival)}
       {added.length === 0 && (
         <div class="notice plain waiting" role="status">
           <Icon of={LoaderCircle} />

@@ -10,7 +10,7 @@ import { Connections } from '../archive/connections';
 import { History } from '../audit/history';
 import { DnsOfMachine } from '../dns/profiles';
 import { DialogButton } from '../form';
-import { type Resource, can, isLimited } from '../live';
+import { can, isLimited } from '../live';
 import { Menu } from '../menu';
 import type { PingNodeResponse } from '../openapi';
 import { FunnelProblems } from '../services/funnel';
@@ -21,24 +21,25 @@ import { type Check, diagnose } from './diagnosis';
 import { Connectivity, General, Identity, OwnRoutes } from './facts';
 import { isConnected } from './filter';
 import { Labels, LastSeen } from './labels';
+import { readMachine } from './list';
 import { Posture } from './posture';
 import { Reach } from './reach';
 import { linkItems } from './table';
 
 const BACK: [string, string] = ['Nodes', '#/nodes'];
 
-export function Details({ id, machines }: { id: string; machines: Resource<Machine[]> }) {
-  const machine = machines.data?.find((candidate) => candidate.id === id);
-  if (machine) return <Found machine={machine} all={machines.data!} />;
+export function Details({ id }: { id: string }) {
+  const { data: machine, error } = readMachine(id);
+  if (machine) return <Found machine={machine} />;
   const missing = () => <Empty icon={SearchX} title="This node does not exist or was removed." />;
   return (
     <Page title="Node" back={BACK}>
-      <Loaded from={machines} show={missing} />
+      <Loaded from={{ data: machine === null, error }} show={missing} />
     </Page>
   );
 }
 
-function Found({ machine, all }: { machine: Machine; all: Machine[] }) {
+function Found({ machine }: { machine: Machine }) {
   const [pong, setPong] = useState<[Tone, string] | undefined>(undefined);
   async function ping() {
     setPong(['plain', 'Waiting for a response…']);
@@ -75,12 +76,12 @@ function Found({ machine, all }: { machine: Machine; all: Machine[] }) {
       <div class="columns machine-columns">
         <div>
           <General machine={machine} />
-          <OwnRoutes machine={machine} all={all} />
+          <OwnRoutes machine={machine} />
           <Identity machine={machine} />
           {can('dns:read') && can('devices:core:read') && !isLimited() && <DnsOfMachine id={machine.id} />}
         </div>
         <div>
-          {can('policy_file:read') && <Reach machine={machine} all={all} />}
+          {can('policy_file:read') && <Reach machine={machine} />}
           {machine.device && <Connectivity device={machine.device} />}
           {can('devices:posture_attributes:read') && <Posture machine={machine} />}
         </div>

@@ -1,9 +1,8 @@
 // Choices of the filter menus, and their words in a query. Pure.
 
+import type { NodeFacets } from '../openapi';
 import { compareNames } from '../text';
-import type { Machine } from '../types';
-import { ownerOf, parseFilter } from './filter';
-import { systemOf, versionOf } from './versions';
+import { systemName } from './versions';
 
 export interface Facet {
   title: string;
@@ -33,36 +32,32 @@ const FEATURES = {
 };
 
 /** Returns the menus with the choices that match at least one machine. */
-export function facetsOf(machines: Machine[]): Facet[] {
+export function facetsOf({ states, users, tags, systems, versions }: NodeFacets): Facet[] {
   const fixed = (title: string, key: string, labels: Record<string, string>) => {
-    const countOf = (value: string) => machines.filter(parseFilter(`${key}:${value}`)).length;
-    const choices = Object.entries(labels).map(([value, label]) => ({ value, label, count: countOf(value) }));
+    const choices = Object.entries(labels).map(([value, label]) => ({ value, label, count: states[value] ?? 0 }));
     return { title, key, choices: choices.filter((choice) => choice.count > 0) };
   };
-  const found = (title: string, key: string, labelsOf: (machine: Machine) => string[]) => ({
-    title,
-    key,
-    choices: counted(machines.flatMap(labelsOf), key),
-  });
+  const found = (title: string, key: string, counts: Record<string, number>, labelOf = (value: string) => value) => {
+    const choices = Object.entries(counts).map(([value, count]) => ({
+      value: value.toLowerCase().replace(`${key}:`, ''),
+      label: labelOf(value),
+      count,
+    }));
+    return { title, key, choices: choices.sort((a, b) => compareNames(a.label, b.label)) };
+  };
   return [
     fixed('Status', 'is', STATES),
-    found('User', 'user', (machine) => [ownerOf(machine)?.name ?? '']),
-    found('Tag', 'tag', (machine) => machine.tags),
-    found('System', 'os', (machine) => [systemOf(machine)]),
-    found('Version', 'version', (machine) => [versionOf(machine)]),
+    found('User', 'user', users),
+    found('Tag', 'tag', tags),
+    found('System', 'os', systems, systemName),
+    found('Version', 'version', versions),
     fixed('Feature', 'has', FEATURES),
   ];
 }
 
-function counted(labels: string[], key: string) {
-  const counts = new Map<string, number>();
-  for (const label of labels) counts.set(label, (counts.get(label) ?? 0) + 1);
-  // A query cannot express a value with a space or a comma.
-  return [...counts]
-    .filter(([label]) => /^[^\s,]+$/.test(label))
-    .sort(([a], [b]) => compareNames(a, b))
-    .map(([label, count]) => ({ label, count, value: label.toLowerCase().replace(`${key}:`, '') }));
-}
+/** Returns a query in which the days of `lastseen` begin in the browser's time zone. */
+export const withLocalDays = (query: string) =>
+  query.replace(/(?<=lastseen:\S*[<>])\d{4}-\d\d-\d\d(?![^,\s])/gi, (day) => new Date(`${day}T00:00`).toJSON() ?? day);
 
 const wordsOf = (query: string) => query.split(/\s+/).filter(Boolean);
 const hasKey = (word: string, key: string) => word.toLowerCase().startsWith(`${key}:`);

@@ -12,6 +12,7 @@ import { Badge, Copyable, Facts, Section, Time } from '../ui';
 import { editRoutes } from './actions';
 import { isExitRoute } from './filter';
 import { MachineLink, Owner, System } from './labels';
+import { readFound } from './list';
 import { type Offer, ROLE_TONES, offersOf, primaryOf, routeName } from './routes';
 import { SerialNumbers } from './serial_numbers';
 
@@ -144,14 +145,20 @@ function Latencies({ device }: { device: Device }) {
   );
 }
 
-export function OwnRoutes({ machine, all }: Props & { all: Machine[] }) {
+/** A query can have 64 values. */
+const ROUTES_IN_QUERY_MAX = 60;
+
+export function OwnRoutes({ machine }: Props) {
   const offers = offersOf(machine);
   if (offers.length === 0) return null;
+  const q = offers.length > ROUTES_IN_QUERY_MAX ? 'has:subnet' : `route:${offers.map((offer) => offer.route)}`;
+  const routers = readFound({ q: `${q} is:connected` }).data;
   const columns = {
     Route: ({ route }: Offer) => routeName(route),
     State: ({ role }: Offer) => <Badge tone={ROLE_TONES[role]}>{role}</Badge>,
     'Primary router': ({ route }: Offer) => {
-      const primary = primaryOf(route, [machine, ...all]);
+      const primary = primaryOf(route, [machine, ...(routers ?? [])]);
+      if (!primary && !routers) return null;
       return !isExitRoute(route) && (primary ? <MachineLink machine={primary} /> : <span class="quiet">None</span>);
     },
   };

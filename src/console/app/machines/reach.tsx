@@ -1,25 +1,18 @@
 // Question whether a machine can reach a destination.
 
-import { useMemo, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { call } from '../api';
 import { type Field, Form, type Values } from '../form';
 import type { Explanation } from '../policy/answer';
 import { VERDICTS, Ways } from '../policy/way';
 import type { Machine } from '../types';
 import { Notice, Section } from '../ui';
+import { readSuggestions } from './list';
 
-const SUGGESTIONS_MAX = 500;
-
-export function Reach({ machine, all }: { machine: Machine; all: Machine[] }) {
+export function Reach({ machine }: { machine: Machine }) {
   const [result, setResult] = useState<Explanation | undefined>(undefined);
-  const suggestions = useMemo(
-    () =>
-      [...new Set([...all.flatMap((other) => other.tags), ...all.map((other) => other.givenName)])].slice(
-        0,
-        SUGGESTIONS_MAX,
-      ),
-    [all],
-  );
+  const { names, tags } = readSuggestions();
+  const suggestions = [...tags, ...names];
   const fields: Field[] = [
     {
       name: 'dst',

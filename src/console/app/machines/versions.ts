@@ -10,7 +10,9 @@ const SYSTEM_NAMES = new Map([
   ['openbsd', 'OpenBSD'],
 ]);
 
-export const systemOf = ({ device }: Machine) => (device ? (SYSTEM_NAMES.get(device.os) ?? device.os) : '');
+export const systemName = (os: string) => SYSTEM_NAMES.get(os) ?? os;
+
+export const systemOf = ({ device }: Machine) => systemName(device?.os ?? '');
 
 /** Returns the version without the hashes of its build. */
 export const versionOf = ({ device }: Machine) => device?.clientVersion.split('-')[0] ?? '';

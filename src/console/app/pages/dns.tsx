@@ -12,7 +12,7 @@ import { Records } from '../dns/records';
 import { resolver } from '../dns/resolver';
 import { DialogButton, type DialogProps, dialogItem } from '../form';
 import { byTailnet, can, read } from '../live';
-import { readMachines } from '../machines/list';
+import { readSuggestions } from '../machines/list';
 import { Menu } from '../menu';
 import { readSettings } from '../settings/machines';
 import { OnOff, Origin, Setting, Switch, readOverrides, resetLabel } from '../settings/rows';
@@ -41,8 +41,9 @@ export function Dns() {
   );
   const configuration = read<Configuration>(CONFIGURATION);
   // The first rows also show these responses, and would move the others when they arrive.
-  const others = [readMachines(), can('feature_settings:read') && readSettings(), can('cluster:read') && readStatus()];
-  const isWaiting = others.some((resource) => resource && !resource.data && !resource.error);
+  const others = [can('feature_settings:read') && readSettings(), can('cluster:read') && readStatus()];
+  const isWaiting =
+    readSuggestions().isLoading || others.some((resource) => resource && !resource.data && !resource.error);
   // A session that cannot see the overrides always gets the button.
   const isOverridden = !can('cluster:read') || Object.values(KEYS).some((key) => readOverrides()?.includes(key));
   const reset = can('dns') && isOverridden && <DialogButton dialog={changes.resetAll}>{resetLabel()}</DialogButton>;

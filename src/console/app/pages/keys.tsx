@@ -9,9 +9,13 @@ import '../keys/keys.css';
 import { type ApiKey, type AuthKey, readApiKeys, readAuthKeys } from '../keys/list';
 import { ApiKeyTable, AuthKeyTable } from '../keys/tables';
 import { can } from '../live';
+import { readFound } from '../machines/list';
 import { link, parameter, setParameters } from '../route';
+import { useSettled } from '../settled';
 import { Empty, Loaded, Page, Search, Tabs } from '../ui';
 import { readTags, readUsers } from '../users/list';
+
+const NAMED_NODES_MAX = 100;
 
 const TABS = [
   {
@@ -60,12 +64,15 @@ export function Keys() {
   ];
   const links = Object.fromEntries(tabs.map(({ id, title }) => [title, link('keys', { tab: id })]));
   const names = new Map(users?.map((user) => [user.id, user.name]));
+  // A key is also found by the names of its nodes.
+  const name = useSettled(parameter('q'));
+  const named = (/^[\w-]+$/.test(name) && readFound({ q: name, limit: NAMED_NODES_MAX }).data) || [];
   const authText = (key: AuthKey) => [
     key.key,
     key.description,
     key.user?.name,
     key.aclTags,
-    key.machines.map((one) => one.givenName),
+    named.filter((node) => node.preAuthKey?.id === key.id).map((node) => node.givenName),
   ];
   const apiText = (key: ApiKey) => [key.prefix, key.description, key.scopes, names.get(key.userId ?? '')];
   const showApiKeys = (all: ApiKey[]) => (

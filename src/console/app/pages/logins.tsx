@@ -6,7 +6,7 @@ import { can, change, isLimited, read } from '../live';
 import { approve, remove } from '../machines/actions';
 import { METHODS } from '../machines/facts';
 import { MachineLink, Owner, System } from '../machines/labels';
-import { machineName, readMachines } from '../machines/list';
+import { machineName, readMachine } from '../machines/list';
 import type {
   ListPendingLoginsResponse as Pending,
   PendingRegistration as Registration,
@@ -119,11 +119,10 @@ const register = ({ authId, hostname, requestedTags }: Registration, users: User
 });
 
 function Waiting({ machines }: { machines: Machine[] }) {
-  const detailed = (machines.length > 0 && readMachines().data) || [];
   const columns = {
     Node: (machine: Machine) => <MachineLink machine={machine} />,
     Owner: (machine: Machine) => <Owner machine={machine} />,
-    System: (machine: Machine) => <System machine={detailed.find(({ id }) => id === machine.id) ?? machine} />,
+    System: (machine: Machine) => <System machine={readMachine(machine.id).data ?? machine} />,
     'Host name': (machine: Machine) => machine.name,
     'Registered with': (machine: Machine) =>
       machine.preAuthKey ? <code>{machine.preAuthKey.key}</code> : METHODS[machine.registerMethod],

@@ -2,37 +2,80 @@
 
 import '../machines/machines.css';
 import { Check, Download, MonitorSmartphone, Plus, SearchX } from 'lucide-preact';
-import { useMemo, useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { asError } from '../api';
 import { download } from '../download';
-import { DialogButton } from '../form';
-import { can, live } from '../live';
+import { DialogButton, openDialog } from '../form';
+import { type Resource, can, live } from '../live';
 import { ActionButtons } from '../machines/actions';
 import { openAddDevice } from '../machines/add';
 import { Checklist } from '../machines/checklist';
 import { toCsv } from '../machines/csv';
 import { Details } from '../machines/details';
-import { type Facet, chosenValues, facetsOf, toggled } from '../machines/facets';
-import { isConnected, parseFilter } from '../machines/filter';
-import { readMachines } from '../machines/list';
+import { type Facet, chosenValues, facetsOf, toggled, withLocalDays } from '../machines/facets';
+import { type Found, type Search, findMachines, readFound, readPage, searchPath } from '../machines/list';
 import { cleanUp } from '../machines/prune';
-import { MachineTable, SORT_KEYS } from '../machines/table';
+import { MachineTable, SORT_ORDERS } from '../machines/table';
 import { Menu } from '../menu';
 import { parameter, route, setParameters } from '../route';
-import { type Order, sorted } from '../table';
+import { useSettled } from '../settled';
+import type { Order } from '../table';
 import { count, grouped } from '../text';
 import type { Machine } from '../types';
-import { Button, Empty, Loaded, Page, Search } from '../ui';
+import { Button, Empty, Loaded, Message, Page, Search as SearchField } from '../ui';
 import { DELETED, DeletedLink, DeletedNodes } from '../undo/deleted';
 
+const PAGE_SIZE = 100;
+
 export function Machines() {
-  const [{ id }, machines] = [route(), readMachines()];
+  const { id } = route();
   if (id === DELETED) return <DeletedNodes />;
-  if (id) return <Details id={id} machines={machines} />;
+  return id ? <Details id={id} /> : <List />;
+}
+
+/** The page that is shown, and the means to choose another one. */
+interface Listing {
+  search: Search;
+  /** The last response, which stays while the next one loads. */
+  page: Found;
+  /** True if `page` belongs to what the user has typed and chosen. */
+  isCurrent: boolean;
+  /** Reason why the query is invalid. */
+  error?: string;
+  order: Order;
+  setOrder: (order: Order) => void;
+  /** Values of `after` that lead to this page. */
+  cursors: string[];
+  setCursors: (cursors: string[]) => void;
+}
+
+function useListing(): Resource<Listing> {
+  const [order, setOrder] = useState<Order>({ column: 'Node' });
+  const q = useSettled(parameter('q'));
+  const search = { q: withLocalDays(q), sort: SORT_ORDERS[order.column], descending: order.isDescending };
+  const [turned, setTurned] = useState({ of: '', cursors: [] as string[] });
+  const cursors = turned.of === searchPath(search) ? turned.cursors : [];
+  const setCursors = (next: string[]) => (setTurned({ of: searchPath(search), cursors: next }), scrollTo(0, 0));
+  const { data, error } = readPage({ ...search, limit: PAGE_SIZE, after: cursors.at(-1), facets: true });
+  const invalid = error?.location === 'query.q' ? error.message : undefined;
+  const last = useRef(data);
+  // A link can have an invalid query, and the filters must then appear.
+  last.current = data ?? last.current ?? (invalid ? readPage({ limit: 1, facets: true }).data : undefined);
+  const isCurrent = !!data && q === parameter('q');
+  const page = last.current;
+  return {
+    data: page && { search, page, isCurrent, error: invalid, order, setOrder, cursors, setCursors },
+    error: invalid ? undefined : error,
+  };
+}
+
+function List() {
+  const listing = useListing();
+  const total = listing.data?.page.facets!.total;
   const actions = (
     <>
       <DeletedLink kind="node" />
-      {can('devices:core') && !!machines.data?.length && <DialogButton dialog={cleanUp}>Clean up</DialogButton>}
+      {can('devices:core') && !!total && <DialogButton dialog={cleanUp}>Clean up</DialogButton>}
       {!live.session?.tailnetState && (
         <Button kind="primary" icon={Plus} onClick={openAddDevice}>
           Add node
@@ -40,11 +83,11 @@ export function Machines() {
       )}
     </>
   );
-  const show = (all: Machine[]) => (
+  const show = (data: Listing) => (
     <>
-      {!parameter('q') && <Checklist machines={all} />}
-      {all.length > 0 ? (
-        <Overview all={all} />
+      {!parameter('q') && data.page.machines.length === total && <Checklist machines={data.page.machines} />}
+      {total ? (
+        <Overview {...data} />
       ) : (
         <Empty icon={MonitorSmartphone} title="No nodes yet">
           Nodes appear here when they join the tailnet.
@@ -54,75 +97,101 @@ export function Machines() {
   );
   return (
     <Page title="Nodes" actions={actions}>
-      <Loaded from={machines} show={show} />
+      <Loaded from={listing} show={show} />
     </Page>
   );
 }
 
-function Overview({ all }: { all: Machine[] }) {
-  const query = parameter('q');
-  const [order, setOrder] = useState<Order>({ column: 'Node' });
-  // Sorting takes longer than filtering, so it does not depend on the query.
-  const ordered = useMemo(() => sorted(all, SORT_KEYS[order.column], order.isDescending), [all, order]);
-  const { machines, error } = useMemo(() => search(ordered, query), [ordered, query]);
-  const facets = useMemo(() => facetsOf(all), [all]);
+function useSelection({ search, page, isCurrent }: Listing) {
   const [selected, setSelected] = useState(new Set<string>());
+  /** Search of which the machines on all pages can be selected. */
+  const [wholeOf, setWholeOf] = useState('');
+  const matching = wholeOf === searchPath(search) ? readFound(search).data : page.machines;
   // An action never applies to a machine that the filter hides.
-  const chosen = useMemo(() => machines.filter((machine) => selected.has(machine.id)), [machines, selected]);
+  const chosen = (isCurrent && matching?.filter((machine) => selected.has(machine.id))) || [];
   const select = (some: Machine[], isSelected: boolean) => {
     const next = new Set(selected);
     some.forEach(({ id }) => (isSelected ? next.add(id) : next.delete(id)));
-    setSelected(next);
+    const isCleared = !isSelected && some === page.machines;
+    setSelected(isCleared ? new Set() : next);
+    if (isCleared) setWholeOf('');
   };
+  async function selectMatching() {
+    select(await findMachines(search), true);
+    setWholeOf(searchPath(search));
+  }
+  return { selected, chosen, select, selectMatching };
+}
+
+function Overview(listing: Listing) {
+  const { search, page, error, order, setOrder } = listing;
+  const query = parameter('q');
+  const { selected, chosen, select, selectMatching } = useSelection(listing);
+  const machines = error ? [] : page.machines;
+  const hasMore = chosen.length === machines.length && chosen.length > 0 && chosen.length < page.matching;
+  const exportShown = async () =>
+    exportCsv(chosen.length > 0 ? chosen : await findMachines({ ...search, q: withLocalDays(query) }));
   const clear = <Button onClick={() => setParameters({ q: '' })}>Clear the filter</Button>;
   return (
     <>
       <div class="toolbar machine-filters">
-        <Search
+        <SearchField
           label="Search"
           hint="Name, address, user:alice, tag:web"
           value={query}
           onChange={(q) => setParameters({ q })}
         />
-        {facets.map((facet) => (
+        {facetsOf(page.facets!).map((facet) => (
           <FilterMenu key={facet.key} facet={facet} query={query} />
         ))}
       </div>
       <div class="toolbar machine-selection">
         <span role="status" class={error ? 'error' : 'quiet'}>
-          {error ?? summary(all, machines, chosen)}
+          {error ?? summary(page, chosen)}
         </span>
+        {hasMore && <Button onClick={orReport(selectMatching)}>Select all {grouped(page.matching)}</Button>}
         {chosen.length > 0 && <ActionButtons machines={chosen} />}
         {machines.length > 0 && (
-          <Button icon={Download} onClick={() => exportCsv(chosen.length > 0 ? chosen : machines)}>
+          <Button icon={Download} onClick={orReport(exportShown)}>
             Export CSV
           </Button>
         )}
       </div>
-      {machines.length > 0 ? (
+      {machines.length > 0 && (
         <MachineTable machines={machines} order={order} onSort={setOrder} selected={selected} select={select} />
-      ) : (
-        <Empty icon={SearchX} title="No matching nodes" action={clear} />
       )}
+      {(error || page.matching === 0) && <Empty icon={SearchX} title="No matching nodes" action={clear} />}
+      {!error && page.matching > machines.length && <Pager {...listing} />}
     </>
   );
 }
 
-function search(all: Machine[], query: string): { machines: Machine[]; error?: string } {
-  try {
-    return { machines: all.filter(parseFilter(query)) };
-  } catch (error) {
-    return { machines: [], error: asError(error).message };
-  }
+function Pager({ page: { offset, machines, matching, next }, cursors, setCursors, isCurrent }: Listing) {
+  return (
+    <div class="toolbar pager">
+      {cursors.length > 0 && <Button onClick={() => setCursors(cursors.slice(0, -1))}>Previous page</Button>}
+      {next && <Button onClick={() => isCurrent && setCursors([...cursors, next])}>Next page</Button>}
+      {machines.length > 0 && (
+        <span class="quiet">
+          {grouped(offset + 1)} to {grouped(offset + machines.length)} of {grouped(matching)}
+        </span>
+      )}
+    </div>
+  );
 }
 
-function summary(all: Machine[], shown: Machine[], chosen: Machine[]) {
-  const number = ({ length }: Machine[]) => grouped(length);
-  const part = chosen.length > 0 ? `${number(chosen)} selected` : `${number(shown.filter(isConnected))} connected`;
-  const outdated = shown.filter((machine) => machine.recommendedVersion);
-  const note = outdated.length > 0 && chosen.length === 0 ? `, ${number(outdated)} outdated` : '';
-  return `${shown.length < all.length ? `${number(shown)} of ` : ''}${count(all.length, 'node')}, ${part}${note}`;
+function summary({ matching, connected, outdated, facets }: Found, chosen: Machine[]) {
+  const { total } = facets!;
+  const part = chosen.length > 0 ? `${grouped(chosen.length)} selected` : `${grouped(connected)} connected`;
+  const note = outdated > 0 && chosen.length === 0 ? `, ${grouped(outdated)} outdated` : '';
+  return `${matching < total ? `${grouped(matching)} of ` : ''}${count(total, 'node')}, ${part}${note}`;
 }
+
+/** Shows the error of a request that no dialog has made. */
+const orReport = (action: () => Promise<unknown>) => () =>
+  action().catch((error) =>
+    openDialog({ title: 'The nodes could not be loaded', content: <Message text={asError(error).message} /> }),
+  );
 
 function FilterMenu({ facet: { title, key, choices }, query }: { facet: Facet; query: string }) {
   const chosen = chosenValues(query, key);

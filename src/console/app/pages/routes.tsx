@@ -7,7 +7,7 @@ import { can, read } from '../live';
 import { setApproval } from '../machines/actions';
 import { isExitRoute } from '../machines/filter';
 import { LastSeen, MachineLink, Owner } from '../machines/labels';
-import { readMachines } from '../machines/list';
+import { readFound } from '../machines/list';
 import { type Offer, ROLE_TONES, offersOf, routeName } from '../machines/routes';
 import { Menu } from '../menu';
 import { Table } from '../table';
@@ -23,7 +23,7 @@ export const routerCount = () =>
 
 export const Routes = () => (
   <Page title="Routes" summary="Networks that nodes reach through subnet routers and exit nodes.">
-    <Loaded from={readMachines()} show={(machines) => <Lists machines={machines} />} />
+    <Loaded from={readFound({ q: 'has:routes' })} show={(machines) => <Lists machines={machines} />} />
   </Page>
 );
 

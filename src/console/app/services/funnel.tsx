@@ -3,7 +3,7 @@
 import { chips } from '../keys/tables';
 import { can, isLimited, read } from '../live';
 import { diagnose } from '../machines/diagnosis';
-import { machineName, readMachines } from '../machines/list';
+import { machineName, readFound } from '../machines/list';
 import type { GetFunnelResponse, ListPolicyNamesResponse } from '../openapi';
 import { Setting } from '../settings/rows';
 import type { Machine } from '../types';
@@ -12,8 +12,7 @@ import { readPolicyNames } from '../users/list';
 
 export function Funnel() {
   function show({ funnel: allowed, funnelIngresses: tags }: ListPolicyNamesResponse) {
-    const machines = tags.length > 0 ? (readMachines().data ?? []) : [];
-    const ingresses = machines.filter((machine) => machine.tags.some((tag) => tags.includes(tag)));
+    const ingresses = tags.length > 0 ? (readFound({ q: `managedby:${tags}` }).data ?? []) : [];
     const none = <span class="quiet">None</span>;
     return (
       <div class="card">

@@ -12,17 +12,18 @@ import {
   Unlink,
   UserMinus,
 } from 'lucide-preact';
-import { ApiError, call, path } from '../api';
+import { ApiError, path } from '../api';
 import { confirmLockouts, lockoutsOf } from '../dry_run';
 import { type Values, dialogItem, showWarnings } from '../form';
 import { Entities, canSeeCreators } from '../keys/lineage';
 import { offerTakeOver } from '../keys/take_over';
 import { can, change, live } from '../live';
 import { forEach } from '../machines/bulk';
+import { findMachines } from '../machines/list';
 import { useRedraw } from '../redraw';
 import { route } from '../route';
 import { count } from '../text';
-import type { Machine, User } from '../types';
+import type { User } from '../types';
 import { inviteGuest, setEndDate } from './guests';
 import { invite } from './invite';
 import { canLink, cancelLink, linkAccount } from './link';
@@ -133,8 +134,7 @@ function remove(user: Person) {
       </p>
     ),
     async action() {
-      const { nodes = [] } = number > 0 ? await call<{ nodes: Machine[] }>('GET /v1/node') : {};
-      const own = nodes.filter((node) => node.user?.id === id);
+      const own = number > 0 ? await findMachines({ q: `userid:${id}` }) : [];
       if (own.length > number) throw new ApiError('the user has added another node; reopen this dialog');
       // A user with nodes cannot be deleted, even in a dry run. A suspension locks out the same people.
       if (own.length > 0) await confirmLockouts(await lockoutsOf(path`POST /v1/user/${id}/suspend`));

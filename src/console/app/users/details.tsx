@@ -10,7 +10,7 @@ import { type AuthKey, readApiKeys, readAuthKeys } from '../keys/list';
 import { can } from '../live';
 import { actionItems } from '../machines/actions';
 import { Labels, LastSeen, MachineLink, System } from '../machines/labels';
-import { readMachines } from '../machines/list';
+import { readFound } from '../machines/list';
 import { Menu } from '../menu';
 import { link } from '../route';
 import { Table } from '../table';
@@ -93,7 +93,7 @@ function Machines({ user }: { user: Person }) {
   };
   const show = (machines: Machine[]) => (
     <Table
-      rows={machines.filter((machine) => machine.user?.id === user.id)}
+      rows={machines}
       columns={columns}
       id={(credential) => credential.id}
       actions={(machine) => <Menu label={`Actions for ${machine.givenName}`} items={actionItems([machine])} />}
@@ -106,7 +106,7 @@ function Machines({ user }: { user: Person }) {
       title="Nodes"
       actions={hasSome && <a href={link('nodes', { q: `user:${user.name}` })}>Manage these nodes</a>}
     >
-      <Loaded from={readMachines()} show={show} />
+      <Loaded from={readFound({ q: `userid:${user.id}` })} show={show} />
     </Section>
   );
 }
