@@ -2,13 +2,13 @@
 #
 # ROW selects rows, and ARGS passes options; benches/README.md explains both. PROFILE=dev measures the build of the tests,
 # and RESULTS=directory replaces the directory `bench` of the cache. HEADSCALE=file names the executable for
-# ROW=headscale. Errors get no backtraces: in a storm, each refused connection of the load generator would capture one.
+# the rows headscale and idle. Errors get no backtraces: in a storm, each refused connection of the load generator would capture one.
 # Both versions of the server link the shared RocksDB library of the tests.
 
 BENCH = $(CARGO_TARGET_DIR)/$(PROFILE_DIR)/hs-bench $(if $(RESULTS),--results $(RESULTS))
 BENCH_BASELINE_PROFILE = $(if $(filter debug,$(PROFILE_DIR)),dev,release)
 BENCH_BASELINE = $(BASELINE_SERVER)$(if $(filter release,$(BENCH_BASELINE_PROFILE)),-release)
-BENCH_WITHOUT_BASELINE := burst scale tailnets hostile headscale
+BENCH_WITHOUT_BASELINE := burst scale tailnets hostile headscale idle
 BENCH_WANTS_BASELINE = $(if $(findstring --sides,$(ARGS)),$(findstring baseline,$(ARGS)),yes)
 BENCH_HAS_BASELINE = $(or $(findstring baseline,$(ARGS)),$(if $(ROW),$(filter-out $(BENCH_WITHOUT_BASELINE),$(ROW)),yes))
 BENCH_NEEDS_BASELINE = $(and $(BENCH_WANTS_BASELINE),$(BENCH_HAS_BASELINE))
@@ -16,6 +16,7 @@ BENCH_NEEDS_BASELINE = $(and $(BENCH_WANTS_BASELINE),$(BENCH_HAS_BASELINE))
 # Tools of the default rows, and of single rows.
 BENCH_TOOLS_default := perf etcd derper
 BENCH_TOOLS_budget := perf
+BENCH_TOOLS_calls := chromium node-packages
 BENCH_TOOLS_registrations := etcd
 BENCH_TOOLS_relay := derper
 BENCH_TOOLS_failover := etcd

@@ -11,6 +11,7 @@ use hydrascale_kit::fleet::Policy;
 use hydrascale_kit::program::Program;
 
 use crate::bench::Side;
+use crate::calls::Shape;
 use crate::regions::Measure;
 use crate::rows::{self, Row};
 use crate::tailnets::hostile::Attack;
@@ -31,7 +32,7 @@ pub(crate) struct Arguments {
     /// Server executable of the earlier version
     #[arg(long, value_name = "FILE")]
     baseline: Option<PathBuf>,
-    /// Executable of headscale 0.26 or newer, for the row `headscale`
+    /// Executable of headscale 0.26 or newer, for the rows `headscale` and `idle`
     #[arg(long, value_name = "FILE")]
     headscale: Option<PathBuf>,
     /// Measure only these sides [default: all]
@@ -55,6 +56,12 @@ pub(crate) struct Arguments {
     /// Run only these attacks of the row `hostile` [default: each]
     #[arg(long, value_delimiter = ',')]
     pub(crate) attacks: Vec<Attack>,
+    /// Measure only these shapes of the tailnet in the row `calls` [default: all]
+    #[arg(long, value_delimiter = ',')]
+    pub(crate) shapes: Vec<Shape>,
+    /// Script of the row `calls`, instead of the one that covers everything
+    #[arg(long, value_name = "FILE")]
+    pub(crate) script: Option<PathBuf>,
     /// Number of samples for each median of the row `regions`
     #[arg(long)]
     pub(crate) samples: Option<NonZeroUsize>,

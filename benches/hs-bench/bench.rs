@@ -14,6 +14,7 @@ use hydrascale_kit::{Context, runner};
 use serde::{Deserialize, Serialize};
 
 use crate::arguments::Arguments;
+use crate::calls::Shape;
 use crate::etcd::Etcd;
 use crate::profile::Profile;
 use crate::regions::Measure;
@@ -120,6 +121,16 @@ impl Bench {
         self.arguments.attacks.is_empty() || self.arguments.attacks.contains(&attack)
     }
 
+    /// Returns true if `--shapes` selects this shape.
+    pub(crate) fn wants_shape(&self, shape: Shape) -> bool {
+        self.arguments.shapes.is_empty() || self.arguments.shapes.contains(&shape)
+    }
+
+    /// Returns the file of `--script`.
+    pub(crate) fn script(&self) -> Option<&Path> {
+        self.arguments.script.as_deref()
+    }
+
     /// Returns the options that also apply to a child process.
     pub(crate) fn inherited_options(&self) -> Vec<String> {
         self.arguments.inherited()
@@ -215,6 +226,7 @@ impl Bench {
             || self.arguments.policy != Policy::Company
             || self.arguments.seconds.is_some()
             || self.arguments.samples.is_some()
+            || self.arguments.script.is_some()
             || !self.arguments.sides.is_empty()
     }
 

@@ -1,4 +1,4 @@
-//! Row `headscale`: three replicas beside one headscale process with SQLite, both without TLS and
+//! Rows `headscale` and `idle`: three replicas beside one headscale process with SQLite, both without TLS and
 //! without a policy, so every node sees every other.
 
 use std::fs;
@@ -8,8 +8,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use hydrascale_benches::Registrations;
 use hydrascale_kit::cluster::{Cluster, Options};
-use hydrascale_kit::fleet::{Plan, Policy};
-use hydrascale_kit::load::{Figure, Streams, cpu_time, resident_bytes};
+use hydrascale_kit::fleet::{Fleet, Plan, Policy, Start};
+use hydrascale_kit::load::{Activity, Figure, Streams, cpu_time, resident_bytes};
 use hydrascale_kit::noise::fetch_server_key;
 use hydrascale_kit::process::Process;
 use hydrascale_kit::wait;
@@ -17,6 +17,7 @@ use serde_json::Value;
 use tokio::process::Command;
 
 use crate::bench::{Bench, Side};
+use crate::small::NODES;
 
 pub(crate) const SIDES: [Side; 2] = [Side::Current, Side::Headscale];
 /// While 300 nodes join on two cores, headscale 0.29.2 ends map streams, which fails the run.
@@ -24,17 +25,19 @@ const SIZES: [usize; 1] = [100];
 const PAIRS: usize = 3;
 /// Number of registrations in flight.
 const CLIENTS: usize = 16;
-const IDLE: Duration = Duration::from_secs(10);
+/// Time in which a server finishes the work of the joins.
+const SETTLE: Duration = Duration::from_secs(5);
+/// Duration of the idle run, which includes one keep-alive of each map stream.
+const IDLE: Duration = Duration::from_mins(1);
 /// Number of nodes that change their endpoints, two per second.
 const CHANGES: u32 = 10;
 /// Time limit for a start, and for a fleet without progress.
 const LIMIT: Duration = Duration::from_secs(120);
 /// Figures of [`Streams`] that are recorded: phase, metric, and the name in the results.
-const FIGURES: [(&str, &str, &str); 7] = [
+const FIGURES: [(&str, &str, &str); 6] = [
     ("join", "wall", "all join"),
     ("join", "cpu", "all join, cpu"),
     ("join", "memory per node", "memory per node"),
-    ("idle", "cpu", "10 idle seconds, cpu"),
     ("fan-out", "p50", "changed endpoint, p50"),
     ("fan-out", "p99", "changed endpoint, p99"),
     ("fan-out", "cpu", "10 changed endpoints, cpu"),
@@ -65,6 +68,26 @@ struct Control {
     auth_key: String,
     /// Stops the processes when it is dropped.
     _processes: (Option<Cluster>, Option<Process>),
+}
+
+impl Control {
+    fn plan(&self, size: usize) -> Plan {
+        Plan {
+            servers: self.addresses.iter().map(|address| (*address).into()).collect(),
+            policy: Policy::AllowAll,
+            auth_keys: vec![self.auth_key.clone()],
+            size,
+            limit: LIMIT,
+        }
+    }
+}
+
+pub(crate) async fn run_idle(bench: &Bench) -> Result<()> {
+    for n in bench.sizes(&[NODES]) {
+        let measure = async |side| idle(bench, start(bench, side).await?, n).await;
+        bench.compare("idle", n, PAIRS, &SIDES, measure).await?;
+    }
+    Ok(())
 }
 
 pub(crate) async fn run(bench: &Bench) -> Result<()> {
@@ -99,15 +122,9 @@ async fn register(control: Control, count: usize) -> Result<Vec<Figure>> {
 async fn stream(control: Control, size: usize) -> Result<Vec<Figure>> {
     let empty = resident_bytes(&control.pids)? as f64 / f64::from(1 << 20);
     let streams = Streams {
-        plan: Plan {
-            servers: control.addresses.iter().map(|address| (*address).into()).collect(),
-            policy: Policy::AllowAll,
-            auth_keys: vec![control.auth_key.clone()],
-            size,
-            limit: LIMIT,
-        },
+        plan: control.plan(size),
         at_once: false,
-        idle: IDLE,
+        idle: Duration::ZERO,
         changes: CHANGES,
         pids: control.pids.clone(),
     };
@@ -118,6 +135,21 @@ async fn stream(control: Control, size: usize) -> Result<Vec<Figure>> {
     };
     let figures = streams.run().await?.into_iter().filter_map(renamed);
     Ok(figures.chain([Figure::new("memory without nodes", empty, "MiB")]).collect())
+}
+
+async fn idle(bench: &Bench, control: Control, size: usize) -> Result<Vec<Figure>> {
+    let mut fleet = Fleet::new(control.plan(size)).await?;
+    fleet.connect(Start::default()).await;
+    fleet.converge().await?;
+    fleet.hold(SETTLE).await?;
+    let waiting = Activity::during(&control.pids, fleet.hold(bench.seconds(IDLE)));
+    let idle = bench.profiled("idle", &control.pids, waiting).await??;
+    let resident = resident_bytes(&control.pids)? as f64 / f64::from(1 << 20);
+    Ok(vec![
+        Figure::new("cpu", idle.iter().map(Activity::share).sum::<f64>() * 100.0, "% of a core"),
+        Figure::new("wake-ups", idle.iter().map(Activity::wake_up_rate).sum(), "1/s"),
+        Figure::new("resident per process", resident / control.pids.len() as f64, "MiB"),
+    ])
 }
 
 async fn start(bench: &Bench, side: Side) -> Result<Control> {

@@ -11,6 +11,7 @@ mod arguments;
 mod bench;
 mod budget;
 mod burst;
+mod calls;
 mod ci_node;
 mod etcd;
 mod failover;

@@ -6,10 +6,10 @@ mod etcd;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use hydrascale_benches::{Rate, Registrations};
 use hydrascale_kit::cluster::{Cluster, Options, nodes_of};
-use hydrascale_kit::load::cpu_time;
+use hydrascale_kit::load::{Activity, cpu_time};
 
 use crate::bench::{Bench, Sample, Side};
 
@@ -36,6 +36,7 @@ struct Measured {
     rate: Rate,
     /// CPU time of all server processes.
     server_cpu: Duration,
+    wake_ups: u64,
     /// CPU time of this process, which shares the cores with the servers.
     generator_cpu: Duration,
 }
@@ -83,11 +84,17 @@ async fn measure(
 ) -> Result<Measured> {
     let own = [std::process::id()];
     let work = async {
-        let server_before = cpu_time(pids)?;
         let generator_before = cpu_time(&own)?;
+        let mut rate = None;
+        let writing = async {
+            rate = Some(writes.await?);
+            Ok(())
+        };
+        let servers = Activity::during(pids, writing).await?;
         Ok(Measured {
-            rate: writes.await?,
-            server_cpu: cpu_time(pids)? - server_before,
+            rate: rate.context("the writes have no result")?,
+            server_cpu: servers.iter().map(|server| server.cpu).sum(),
+            wake_ups: servers.iter().map(|server| server.wake_ups).sum(),
             generator_cpu: cpu_time(&own)? - generator_before,
         })
     };
@@ -112,13 +119,14 @@ async fn check_nodes(cluster: &Cluster, acknowledged: &BTreeSet<String>) -> Resu
 }
 
 impl Measured {
-    fn samples(&self, side: Side, load: Load) -> [Sample; 5] {
+    fn samples(&self, side: Side, load: Load) -> [Sample; 6] {
         let each = |cpu: Duration| cpu.as_secs_f64() * 1e6 / load.writes as f64;
         let figures = [
             ("rate", self.rate.per_second, "1/s"),
             ("p50", self.rate.median.as_secs_f64() * 1e3, "ms"),
             ("p99", self.rate.p99.as_secs_f64() * 1e3, "ms"),
             ("cpu per write", each(self.server_cpu), "us"),
+            ("wake-ups per write", self.wake_ups as f64 / load.writes as f64, ""),
             ("generator cpu per write", each(self.generator_cpu), "us"),
         ];
         figures.map(|(metric, value, unit)| Sample {

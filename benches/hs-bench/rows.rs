@@ -5,8 +5,8 @@ use futures::future::LocalBoxFuture;
 
 use crate::bench::{Bench, Side, VERSIONS};
 use crate::{
-    budget, burst, failover, headscale, reconnect, regions, registrations, relay, scale, small,
-    tailnets,
+    budget, burst, calls, failover, headscale, reconnect, regions, registrations, relay, scale,
+    small, tailnets,
 };
 
 /// Benchmark that the command line can name.
@@ -38,11 +38,13 @@ const DEFAULT: &[Row] = rows! {
 
 /// Rows that run only if they are named.
 const OPTIONAL: &[Row] = rows! {
+    "calls", VERSIONS => calls::run;
     "failover", VERSIONS => failover::run;
     "regions", VERSIONS => regions::run;
     "tailnets", CURRENT => tailnets::run;
     "hostile", CURRENT => tailnets::hostile::run;
     "headscale", headscale::SIDES => headscale::run;
+    "idle", headscale::SIDES => headscale::run_idle;
 };
 
 /// Returns all rows, in the order in which they run.

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 
 use crate::noise::{CAPVER, Connection, Identity, Registration, fetch_server_key};
 use anyhow::{Context as _, Result, ensure};
+use bytes::Bytes;
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
@@ -75,11 +76,17 @@ impl Rest {
         path: &str,
         body: Option<Value>,
     ) -> Result<(u16, Value)> {
-        let url = format!("{}://{}{}/api/v1{path}", self.scheme, self.next_server(), self.prefix);
-        let request = self.http.request(method.parse()?, url).bearer_auth(&self.key);
         let body = body.map(|body| body.to_string()).unwrap_or_default();
+        let (status, response) = self.send(method, &format!("v1{path}"), body).await?;
+        Ok((status, serde_json::from_slice(&response)?))
+    }
+
+    /// Sends a request for a path below `/api/`, and returns the status and the bytes of the body.
+    pub async fn send(&self, method: &str, path: &str, body: String) -> Result<(u16, Bytes)> {
+        let url = format!("{}://{}{}/api/{path}", self.scheme, self.next_server(), self.prefix);
+        let request = self.http.request(method.parse()?, url).bearer_auth(&self.key);
         let response = request.body(body).send().await?;
-        Ok((response.status().as_u16(), response.text().await?.parse()?))
+        Ok((response.status().as_u16(), response.bytes().await?))
     }
 
     /// Sends a URL-encoded form to a path below `/api/v2/oauth`, and returns the status.

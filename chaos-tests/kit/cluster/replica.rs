@@ -373,17 +373,23 @@ impl Replica {
         serde_json::from_str(&answer.body).with_context(what)
     }
 
-    /// Runs a command line against this replica and returns its JSON output.
-    pub async fn command(&self, words: &[&str]) -> Result<Value> {
+    /// Returns a command line for this replica that asks no questions.
+    pub fn command_line(&self, words: &[&str]) -> Command {
         let mut command = Host::command_on(self.host.as_ref(), &self.executable);
         command
             .args(words)
             .envs(seaweedfs::VARIABLES)
             .envs(self.variables.iter().copied())
-            .args(["--output", "json", "--force"])
-            .arg("--config")
+            .args(["--force", "--config"])
             .arg(self.dir.join("config.yaml"))
             .kill_on_drop(true);
+        command
+    }
+
+    /// Runs a command line against this replica and returns its JSON output.
+    pub async fn command(&self, words: &[&str]) -> Result<Value> {
+        let mut command = self.command_line(&[words, &["--output", "json"]].concat());
+
         let done = tokio::time::timeout(COMMAND_LIMIT, command.output());
         let words = words.join(" ");
         let done = done

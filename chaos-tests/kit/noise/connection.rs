@@ -136,7 +136,7 @@ impl Connection {
     }
 
     /// Like [`Connection::register`], with the given `Hostinfo`.
-    pub(super) async fn register_with(
+    pub async fn register_with(
         &mut self,
         registration: &Registration,
         hostinfo: Value,
