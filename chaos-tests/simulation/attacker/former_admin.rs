@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use hydrascale_cluster::AuditEvent;
 use hydrascale_proto::state::v1 as pb;
-use hydrascale_state::State;
+use hydrascale_state::{Entity, State};
 use hydrascale_types::{Timestamp, UserId};
 use serde_json::{Value, json};
 
@@ -211,7 +211,15 @@ impl FormerAdmin {
         // A demotion or a suspension leaves the tailnet its tagged nodes, and other users theirs.
         if !matches!(self.end, Some(End::Demoted | End::Suspended)) {
             let state = self.replica.state();
-            let node = self.devices.iter().find_map(|device| device.node(&state));
+            // A client that is handed over keeps the nodes that it has added.
+            let is_kept = |id| {
+                self.end == Some(End::HandedOver)
+                    && state
+                        .lineage(&Entity::Node(id))
+                        .any(|row| row.creator.starts_with("client:"))
+            };
+            let mut nodes = self.devices.iter().filter_map(|device| device.node(&state));
+            let node = nodes.find(|node| !is_kept(node.id));
             require!(node.is_none(), "former admin: {:?} is back", node.map(|node| node.id));
         }
         Ok(())
