@@ -7,7 +7,6 @@ use hydrascale_machine::Timestamp;
 use openraft::ServerState;
 use openraft::alias::StoredMembershipOf;
 use openraft::async_runtime::Instant as _;
-
 use tokio::sync::watch;
 
 use crate::health::View;

@@ -47,14 +47,14 @@ pub(crate) async fn keep_heartbeats(core: Arc<Core>) {
             let _ = core.raft.trigger().heartbeat().await;
         }
         tokio::select! {
-                    biased;
-                    is_running = roles.changed() => if !is_running {
-                        return;
-                    },
-                    () = core.contact.renewed(), if !leads && !follows => {}
-        () = next_tick(HEARTBEAT_INTERVAL), if has_followers => {}
-                    () = checks.tick(), if !has_followers => {}
-                }
+            biased;
+            is_running = roles.changed() => if !is_running {
+                return;
+            },
+            () = core.contact.renewed(), if !leads && !follows => {}
+            () = next_tick(HEARTBEAT_INTERVAL), if has_followers => {}
+            () = checks.tick(), if !has_followers => {}
+        }
     }
 }
 
