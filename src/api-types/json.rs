@@ -215,7 +215,7 @@ pub struct PreAuthKeyJson {
     /// Why a valid key admits no nodes, and what to do; only in a list with `details`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped: Option<String>,
-    /// Nodes that registered with it; only in a list with `details`, for a caller who may read them.
+    /// Nodes that registered with it; only in a list with `nodes`, for a caller who may read them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nodes: Option<KeyNodes>,
     #[serde(default, skip_serializing_if = "String::is_empty")]

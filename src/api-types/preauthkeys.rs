@@ -7,7 +7,7 @@ use utoipa::ToSchema;
 
 use crate::Method::{Delete, Get, Post};
 use crate::Permission::{Read, Write};
-use crate::parameter::Kind::Id;
+use crate::parameter::Kind::{Flag, Id};
 use crate::parameter::{DETAILS, query};
 use crate::schema::Time;
 use crate::{Endpoint, IdText, NoBody, PreAuthKeyJson, Warnings};
@@ -16,7 +16,11 @@ pub const LIST_PRE_AUTH_KEYS: Endpoint<NoBody, KeysResponse> =
     Endpoint::v1(Get, "/preauthkey", Read(AuthKeys), "preauthkey.list")
         .openapi("listPreAuthKeys", "List pre-auth keys")
         .grpc("ListPreAuthKeys")
-        .parameters(&[query("user", Id, "Filter by owner."), DETAILS])
+        .parameters(&[
+            query("user", Id, "Filter by owner."),
+            query("nodes", Flag, "Count the nodes that registered with each key."),
+            DETAILS,
+        ])
         .for_limited_keys();
 
 pub const CREATE_PRE_AUTH_KEY: Endpoint<CreateRequest, KeyResponse> =

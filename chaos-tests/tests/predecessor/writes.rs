@@ -103,12 +103,7 @@ impl Records {
         for words in LISTS {
             let listed = replica.command(&words).await?;
             let rows = listed.as_array().cloned();
-            let mut rows = rows.with_context(|| format!("`{}` prints no list", words.join(" ")))?;
-            for row in rows.iter_mut().filter_map(Value::as_object_mut) {
-                // A pre-auth key's count of nodes is not stored, and grows with the load.
-                row.remove("nodes");
-            }
-            lists.push(rows);
+            lists.push(rows.with_context(|| format!("`{}` prints no list", words.join(" ")))?);
         }
         let mut nodes = nodes_of(&replica.command(&["nodes", "list"]).await?)?;
         for node in &mut nodes {

@@ -36,7 +36,8 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<KeysResponse> {
     let params = call.params()?;
     let user = params.id("user")?;
     let has_details = params.flag("details")?;
-    let nodes = if has_details { nodes_by_key(call.caller(), &state) } else { HashMap::new() };
+    let has_nodes = params.flag("nodes")?;
+    let nodes = if has_nodes { nodes_by_key(call.caller(), &state) } else { HashMap::new() };
     let pre_auth_keys = state
         .pre_auth_keys()
         .filter(|key| user.is_none_or(|user| key.user_id.is_some_and(|id| id.0 == user)))

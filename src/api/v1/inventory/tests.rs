@@ -183,6 +183,8 @@ async fn the_list_of_nodes_has_filters_for_routers_and_for_the_id_of_a_user() {
 async fn a_list_of_keys_counts_their_nodes_only_for_a_reader_of_nodes() {
     let tailnet = three_nodes().await;
     let (_, list) = tailnet.call("GET", "/preauthkey?details=true", None).await;
+    assert_eq!(list["preAuthKeys"][0]["nodes"], Value::Null, "the count needs all nodes");
+    let (_, list) = tailnet.call("GET", "/preauthkey?nodes=true", None).await;
     let key = &list["preAuthKeys"][0];
     assert_eq!(key["nodes"], json!({"count": 1, "firstId": "1", "firstName": "laptop"}));
     let (_, page) = search(&tailnet, &format!("q=keyid:{}", key["id"].as_str().unwrap())).await;
@@ -193,7 +195,7 @@ async fn a_list_of_keys_counts_their_nodes_only_for_a_reader_of_nodes() {
     let bearer = format!("Bearer {}", created["apiKey"].as_str().unwrap());
     let headers = [("authorization", bearer.as_str())];
     let (_, list) =
-        tailnet.send(Access::ApiKey, "GET", "/preauthkey?details=true", &headers, None).await;
+        tailnet.send(Access::ApiKey, "GET", "/preauthkey?nodes=true", &headers, None).await;
     assert_eq!(list["preAuthKeys"][0]["id"], key["id"]);
     assert_eq!(list["preAuthKeys"][0]["nodes"], Value::Null);
 }

@@ -29,7 +29,7 @@ export const hasExpired = ({ expiration = null }: AuthKey | ApiKey) => hasPassed
 
 export function readAuthKeys(): Resource<AuthKey[]> {
   if (!can('auth_keys:read')) return { data: [] };
-  const { data, error } = read<{ preAuthKeys: AuthKey[] }>('/v1/preauthkey?details=true');
+  const { data, error } = read<{ preAuthKeys: AuthKey[] }>('/v1/preauthkey?details=true&nodes=true');
   function complete(stored: AuthKey): AuthKey {
     // This list has the year 1 for an auth key without an expiry.
     const key = { ...stored, expiration: stored.expiration?.startsWith('0001') ? null : stored.expiration };
