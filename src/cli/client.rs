@@ -35,6 +35,7 @@ use serde::{Deserialize, Serialize};
 use self::address::Address;
 use self::failover::Failures;
 use self::stream::ConnectError;
+use crate::progress::Progress;
 use crate::value::Value;
 
 pub use self::address::AddressError;
@@ -231,6 +232,8 @@ pub struct ApiClient {
     timeout: Duration,
     connector: Connector,
     pub(crate) review: Review,
+    /// True if a slow request is shown on the error stream.
+    pub(crate) shows_progress: bool,
 }
 
 impl ApiClient {
@@ -254,6 +257,7 @@ impl ApiClient {
             timeout: config.timeout,
             connector: Connector::default().insecure(config.insecure),
             review: Review::default(),
+            shows_progress: false,
         })
     }
 
@@ -341,6 +345,12 @@ impl ApiClient {
 
     /// Sends a request to the first address that can serve it.
     async fn deliver(&self, request: &ApiRequest<'_>) -> Result<ApiResponse, ClientError> {
+        let mut err = io::stderr();
+        let progress = Progress::new(self.shows_progress.then_some(&mut err));
+        progress.wait("waiting for the server", Box::pin(self.try_addresses(request))).await
+    }
+
+    async fn try_addresses(&self, request: &ApiRequest<'_>) -> Result<ApiResponse, ClientError> {
         let mut failures = Failures::default();
         for (number, address) in (1..).zip(self.candidates()) {
             // A frozen replica accepts connections. A change that was sent to it cannot be repeated.
@@ -528,6 +538,7 @@ mod tests {
                 timeout: Duration::from_secs(5),
                 connector: Connector::default(),
                 review: Review::default(),
+                shows_progress: false,
             };
             let start = tokio::time::Instant::now();
             assert!(client.connect(&client.addresses[0]).await.is_err());
@@ -551,6 +562,7 @@ mod tests {
             timeout: Duration::from_secs(60),
             connector: Connector::default(),
             review: Review::default(),
+            shows_progress: false,
         };
         let router = axum::Router::new().fallback(async || "{}");
         let _server = tokio::spawn(axum::serve(working, router).into_future());

@@ -129,6 +129,7 @@ impl<'a, 'b> Context<'a, 'b> {
         }
         let client = self.client.as_mut().context("the API client is missing")?;
         client.review = self.review.clone();
+        client.shows_progress = self.out.shows_progress();
         Ok(client)
     }
 

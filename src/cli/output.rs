@@ -160,6 +160,11 @@ impl<'a> Output<'a> {
         (out, Progress::new(self.show_progress.then_some(err)))
     }
 
+    /// Returns true if the error stream is a terminal.
+    pub(super) const fn shows_progress(&self) -> bool {
+        self.show_progress
+    }
+
     /// Returns the display for the progress of a long operation.
     pub fn progress(&mut self) -> Progress<'_> {
         let (_, progress) = self.raw();

@@ -26,26 +26,44 @@ impl<'a> Progress<'a> {
         self,
         name: &str,
         count: &Count,
+        work: impl Future<Output = T> + Unpin,
+    ) -> T {
+        self.run_and_end(name, count, work, |_| "\n".to_owned()).await
+    }
+
+    /// Like [`Self::run`], for a step that any command may take. It leaves no line behind.
+    pub(crate) async fn wait<T>(self, name: &str, work: impl Future<Output = T> + Unpin) -> T {
+        let erase = |columns| format!("\r{}\r", " ".repeat(columns));
+        self.run_and_end(name, &Count::default(), work, erase).await
+    }
+
+    /// `end` gets the length of the last line, and returns the text that follows it.
+    async fn run_and_end<T>(
+        self,
+        name: &str,
+        count: &Count,
         mut work: impl Future<Output = T> + Unpin,
+        end: fn(usize) -> String,
     ) -> T {
         let Some(err) = self.0 else {
             return work.await;
         };
         let begun = Instant::now();
         let mut ticks = interval_at(begun + DISPLAY_INTERVAL, DISPLAY_INTERVAL);
-        let mut displayed = false;
+        let mut columns = None;
         let done = loop {
             tokio::select! {
                 biased;
                 done = &mut work => break done,
                 _ = ticks.tick() => {
-                    displayed = true;
-                    display(err, &format!("\r{}", line(name, count.bytes(), begun.elapsed())));
+                    let line = line(name, count.bytes(), begun.elapsed());
+                    columns = Some(line.len());
+                    display(err, &format!("\r{line}"));
                 }
             }
         };
-        if displayed {
-            display(err, "\n");
+        if let Some(columns) = columns {
+            display(err, &end(columns));
         }
         done
     }
@@ -163,6 +181,14 @@ mod tests {
             display_of(Duration::from_millis(2500)).await,
             "\rcopying: 3 MiB, 1 s\rcopying: 3 MiB, 2 s\n"
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_line_of_a_wait_is_erased() {
+        let mut err = Vec::new();
+        let work = Box::pin(sleep(Duration::from_millis(1500)));
+        Progress::new(Some(&mut err)).wait("wait", work).await;
+        assert_eq!(err, b"\rwait: 1 s\r         \r");
     }
 
     #[tokio::test(start_paused = true)]

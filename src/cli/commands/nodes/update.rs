@@ -160,6 +160,9 @@ async fn watch(
     timeout: Duration,
     context: &mut Context<'_, '_>,
 ) -> Result<(), ClientError> {
+    // A second display would overwrite the bar.
+    let mut api = api.clone();
+    api.shows_progress = false;
     let start = Instant::now();
     while !rollout.asked().is_empty() {
         context.out.progress().bar(rollout.finished(), rollout.entries().len(), "nodes");
