@@ -101,7 +101,7 @@ impl Comparison {
     ) -> Self {
         let contexts =
             inputs.map(|input| NodeContext { config, input, now: input.state.effective_now(now) });
-        let sides = contexts.map(|context| Side::of(context, meter));
+        let sides = Side::pair(contexts, meter);
         let mut parts = Parts::default();
         let hosts = hosts::compare(&sides, config, meter);
         let reader = Reader { caller, states: inputs.map(|input| &*input.state) };

@@ -21,9 +21,9 @@ pub fn enforcers(
     now: Timestamp,
 ) -> Option<BTreeSet<NodeId>> {
     let meter = meter_for(inputs);
-    let sides = inputs.map(|input| {
-        Side::of(NodeContext { config, input, now: input.state.effective_now(now) }, &meter)
-    });
+    let contexts =
+        inputs.map(|input| NodeContext { config, input, now: input.state.effective_now(now) });
+    let sides = Side::pair(contexts, &meter);
     let [before, after] = &sides;
     let mut parts = Parts::default();
     let access = AccessDiff::of(&sides, NodeId(0), &mut parts, &meter);

@@ -26,7 +26,7 @@ impl Extent {
         }
         let mut nodes = new.state.differing_nodes(&old.state);
         let has_same_access = old.has_same_rules(new)
-            && before.devices == after.devices
+            && (Arc::ptr_eq(&before.devices, &after.devices) || before.devices == after.devices)
             && old.state.requestable_groups() == new.state.requestable_groups()
             && old.state.routes_regionally() == new.state.routes_regionally()
             // The choice among routers also depends on their presence and their priority.

@@ -8,6 +8,7 @@ use hydrascale_netmap::dns::profiles_of;
 use hydrascale_netmap::{NetmapInput, NodeContext};
 use hydrascale_policy::StandIn;
 use hydrascale_policy::inbound::{Inbound, InboundReader};
+use hydrascale_state::Node;
 use hydrascale_types::{Meter, NodeId, RegionId, UserId};
 use ipnet::IpNet;
 use smallvec::SmallVec;
@@ -18,7 +19,7 @@ const TEST_STEPS: usize = 8;
 /// Netmap input, with the nodes as they take part in connections.
 pub(super) struct Side {
     pub(super) input: NetmapInput,
-    pub(super) devices: BTreeMap<NodeId, Device>,
+    pub(super) devices: Arc<BTreeMap<NodeId, Device>>,
     /// Usable routers and hosts of services.
     pub(super) carriers: BTreeSet<NodeId>,
     /// Steps that it takes to choose the routes of one router.
@@ -47,9 +48,18 @@ pub(super) struct Routes {
 }
 
 impl Side {
-    pub(super) fn of(context: NodeContext<'_>, meter: &Meter) -> Self {
-        let input = context.input;
-        let (engine, devices) = (&input.engine, devices(context, meter));
+    /// Returns the sides before and after a change. They share their devices if these are equal.
+    pub(super) fn pair([before, after]: [NodeContext<'_>; 2], meter: &Meter) -> [Self; 2] {
+        let old = Arc::new(devices(before, before.input.state.nodes(), meter));
+        let new = match has_devices(after, before, &old, meter) {
+            true => Arc::clone(&old),
+            false => Arc::new(devices(after, after.input.state.nodes(), meter)),
+        };
+        [Self::of(before.input, old), Self::of(after.input, new)]
+    }
+
+    fn of(input: &NetmapInput, devices: Arc<BTreeMap<NodeId, Device>>) -> Self {
+        let engine = &input.engine;
         let hosts = engine.services().flat_map(|hosted| hosted.hosts.iter().copied());
         let has_via = engine.document().grants.iter().flatten().any(|grant| !grant.via.is_empty());
         let routing_steps = if has_via { engine.rule_count() / 2 } else { 0 };
@@ -62,7 +72,7 @@ impl Side {
     pub(super) fn with_stand_ins(&self, stand_ins: &BTreeMap<NodeId, StandIn>) -> Self {
         let mut input = self.input.clone();
         input.engine = Arc::new(input.engine.with_stand_ins(stand_ins));
-        let mut devices = self.devices.clone();
+        let mut devices = BTreeMap::clone(&self.devices);
         for (id, stand_in) in stand_ins {
             devices.insert(
                 *id,
@@ -72,7 +82,7 @@ impl Side {
                 },
             );
         }
-        Self { input, devices, carriers: self.carriers.clone(), ..*self }
+        Self { input, devices: Arc::new(devices), carriers: self.carriers.clone(), ..*self }
     }
 
     pub(super) fn addresses(&self, id: NodeId) -> &[IpAddr] {
@@ -140,15 +150,43 @@ impl Side {
     }
 }
 
-fn devices(context: NodeContext<'_>, meter: &Meter) -> BTreeMap<NodeId, Device> {
+/// Returns true if `after` has the devices `known` of `before`. It reads only the nodes that differ,
+/// and returns false if anything else differs on which a device depends.
+fn has_devices(
+    after: NodeContext<'_>,
+    before: NodeContext<'_>,
+    known: &BTreeMap<NodeId, Device>,
+    meter: &Meter,
+) -> bool {
+    let (old, new) = (&before.input.state, &after.input.state);
+    let has_same_basis = Arc::ptr_eq(&before.input.engine, &after.input.engine)
+        && before.now == after.now
+        && old.node_count() == new.node_count()
+        && old.lock() == new.lock()
+        && old.dns_profiles() == new.dns_profiles()
+        && old.routes_regionally() == new.routes_regionally()
+        && (!new.routes_regionally() || old.services() == new.services());
+    has_same_basis && {
+        let ids = new.differing_nodes(old);
+        let changed = devices(after, ids.iter().filter_map(|id| new.node(*id)), meter);
+        ids.iter().all(|id| changed.get(id) == known.get(id))
+    }
+}
+
+fn devices<'a>(
+    context: NodeContext<'_>,
+    nodes: impl Iterator<Item = &'a Arc<Node>>,
+    meter: &Meter,
+) -> BTreeMap<NodeId, Device> {
     let (state, engine) = (&context.input.state, &context.input.engine);
     let groups = &engine.document().names.groups;
     let targets = state.dns_profiles().iter().map(|profile| groups.get(&profile.target));
     let profile_steps: usize = targets.map(|group| TEST_STEPS + group.map_or(0, Vec::len)).sum();
     let mut by_owner: BTreeMap<_, Arc<[String]>> = BTreeMap::new();
-    let mut devices = Vec::with_capacity(state.node_count());
-    for node in state.nodes() {
-        let profiles = by_owner.entry((node.user_id, &node.tags)).or_insert_with(|| {
+    let mut devices = Vec::with_capacity(nodes.size_hint().0);
+    for node in nodes {
+        let owner = (!state.dns_profiles().is_empty()).then_some((node.user_id, &node.tags));
+        let profiles = by_owner.entry(owner).or_insert_with(|| {
             meter.add(profile_steps);
             let found = (!meter.is_exceeded()).then(|| profiles_of(state, engine, node));
             found.into_iter().flatten().map(|profile| profile.target.clone()).collect()

@@ -522,6 +522,32 @@ fn a_change_that_keeps_the_rules_has_the_same_effects_for_less_work() {
     }
 }
 
+#[test]
+fn the_sides_share_their_devices_only_if_these_are_equal() {
+    let is_shared = |change: fn(&mut Tailnet)| {
+        let mut net = tailnet();
+        let before = input(&net);
+        net.take_change();
+        change(&mut net);
+        let (after, _) = before.follow(1, Arc::new(net.state.clone()), net.take_change());
+        let config = config();
+        let sides = |inputs: [&NetmapInput; 2]| {
+            let contexts = inputs.map(|input| NodeContext { config: &config, input, now: net.now });
+            Side::pair(contexts, &meter_for(inputs))
+        };
+        let ([old, new], [expected, _]) = (sides([&before, &after]), sides([&after, &before]));
+        assert!(new.devices == expected.devices);
+        Arc::ptr_eq(&old.devices, &new.devices)
+    };
+    assert!(is_shared(|net| net.rename(LAPTOP, "other")));
+    assert!(is_shared(|net| net.set_extra_record("wiki.example.com", "10.0.0.1")));
+    assert!(!is_shared(|net| net.expire(LAPTOP, Some(-1))));
+    assert!(!is_shared(|net| net.delete(LAPTOP)));
+    assert!(!is_shared(|net| {
+        net.ok(op::report_hostinfo(LAPTOP.0, r#"{"sshHostKeys": ["ssh-ed25519 AAAA"]}"#));
+    }));
+}
+
 fn input(net: &Tailnet) -> NetmapInput {
     let input = NetmapInput::of(0, Arc::new(net.state.clone()));
     assert!(input.engine.parse_errors().is_none(), "{:?}", input.engine.parse_errors());
