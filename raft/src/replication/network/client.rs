@@ -2,6 +2,8 @@
 
 mod append;
 mod commits;
+mod heartbeats;
+mod replies;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -21,9 +23,9 @@ use openraft::raft::{
 use tokio::sync::Notify;
 use tonic::{Request, Response, Status};
 
+use self::heartbeats::Heartbeats;
 use super::message::{
-    append_reply_from_proto, append_to_proto, transfer_reply_from_proto, transfer_to_proto,
-    vote_reply_from_proto, vote_request_to_proto,
+    transfer_reply_from_proto, transfer_to_proto, vote_reply_from_proto, vote_request_to_proto,
 };
 use super::pool::{CallError, ConnectionClass, ConnectionPool, PeerChannel};
 use super::{Refusal, snapshot};
@@ -58,7 +60,7 @@ impl NetworkFactory {
 
     fn client(&self, target: u64, member: &Member, pipelined: bool) -> PeerNetwork {
         self.pool.set_address(target, &member.addr);
-        PeerNetwork { factory: self.clone(), target, pipelined }
+        PeerNetwork { factory: self.clone(), target, pipelined, heartbeats: None }
     }
 }
 
@@ -79,6 +81,7 @@ pub(crate) struct PeerNetwork {
     factory: NetworkFactory,
     target: u64,
     pipelined: bool,
+    heartbeats: Option<Heartbeats>,
 }
 
 impl RaftNetworkV2<C> for PeerNetwork {
@@ -90,13 +93,7 @@ impl RaftNetworkV2<C> for PeerNetwork {
         rpc: AppendEntriesRequest<C>,
         _: RPCOption,
     ) -> Result<AppendResult<C>, RPCError<C>> {
-        let message = append_to_proto(&rpc);
-        let reply = self
-            .ask(RPCTypes::AppendEntries, message, |mut client, request| async move {
-                client.heartbeat(request).await
-            })
-            .await?;
-        append_reply_from_proto(reply).map_err(|error| malformed(&error))
+        self.heartbeat(&rpc).await
     }
 
     fn stream_append<'s, S>(
@@ -226,6 +223,26 @@ impl PeerNetwork {
             | CallError::Refused { .. }
             | CallError::Failed { .. } => RPCError::Unreachable(Unreachable::new(error)),
         }
+    }
+}
+
+#[cfg(test)]
+impl PeerNetwork {
+    /// Returns a client of replica 1 for replica 2.
+    fn over(transport: impl super::Transport + 'static) -> Self {
+        use crate::fatal_slot::FatalSlot;
+
+        let pool = ConnectionPool::new(
+            crate::trust::tls::PeerName::new("cluster", 1),
+            "one:7443".to_owned(),
+            Arc::new(transport),
+            super::AddressBook::default(),
+            super::Incarnations::new(1, Arc::default(), FatalSlot::new()),
+            FatalSlot::new(),
+            Arc::default(),
+        );
+        let factory = NetworkFactory::new(pool, Timing::new(1), Arc::default(), Arc::default());
+        factory.client(2, &Member::default(), true)
     }
 }
 

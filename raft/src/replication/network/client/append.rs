@@ -11,10 +11,9 @@ use openraft::base::BoxStream;
 use openraft::errors::RPCError;
 use openraft::raft::{AppendEntriesRequest, AppendResult};
 use parking_lot::Mutex;
-use tonic::Streaming;
 
+use super::replies::Replies;
 use super::{C, PeerNetwork, commits, malformed};
-use crate::log::starts::Progress;
 use crate::replication::network::message::{append_reply_from_proto, append_to_proto};
 use crate::replication::network::pool::{CallError, ConnectionClass};
 use crate::timing::now;
@@ -35,38 +34,17 @@ impl PeerNetwork {
         let timeout = self.factory.timing.stall();
         let pending = Arc::new(Mutex::new(PendingRequests::default()));
         let sent = Arc::clone(&pending);
-        let mut client = self.pool().client(self.target, ConnectionClass::Log);
         let rest = commits::merged(input, self.pool().awaited_by(self.target));
         let outbound = stream::iter([first]).chain(rest).map(move |request| {
             sent.lock().sent();
             append_to_proto(&request)
         });
-        let request = self.pool().request(self.target, outbound);
-
-        let opened = tokio::time::timeout(timeout, client.append(request)).await;
-        let response = match opened {
-            Ok(Ok(response)) => response,
-            Ok(Err(status)) => {
-                let error = self.pool().classify_error(self.target, &status);
-                return Err(self.rpc_error(&error, RPCTypes::AppendEntries));
-            }
-            Err(_) => {
-                let error = CallError::TimedOut { timeout };
-                return Err(self.rpc_error(&error, RPCTypes::AppendEntries));
-            }
-        };
-        let start = self
-            .pool()
-            .start_of(self.target, &response)
+        let opening = Replies::open(self, ConnectionClass::Log, outbound);
+        let replies = tokio::time::timeout(timeout, opening)
+            .await
+            .unwrap_or(Err(CallError::TimedOut { timeout }))
             .map_err(|error| self.rpc_error(&error, RPCTypes::AppendEntries))?;
-        let answers = AppendResponses {
-            network: self,
-            replies: response.into_inner(),
-            start,
-            pending,
-            timeout,
-            ended: false,
-        };
+        let answers = AppendResponses { network: self, replies, pending, timeout, ended: false };
         Ok(Box::pin(stream::unfold(answers, AppendResponses::next)))
     }
 }
@@ -101,9 +79,7 @@ impl PendingRequests {
 /// open requests must advance within `timeout`.
 struct AppendResponses<'s> {
     network: &'s mut PeerNetwork,
-    replies: Streaming<pb::AppendReply>,
-    /// Start of the other replica that sends the responses.
-    start: Progress,
+    replies: Replies,
     pending: Arc<Mutex<PendingRequests>>,
     timeout: Duration,
     ended: bool,
@@ -132,15 +108,8 @@ impl AppendResponses<'_> {
     async fn receive(&mut self) -> Result<Option<pb::AppendReply>, CallError> {
         loop {
             let rest = self.timeout.saturating_sub(self.stalled_for());
-            let pool = self.network.pool();
-            match tokio::time::timeout(rest, self.replies.message()).await {
-                // A later start of the replica may have been seen since the stream was opened.
-                Ok(Ok(reply)) => {
-                    self.start.synced = reply.as_ref().map_or(0, |reply| reply.synced);
-                    pool.observe_start(self.network.target, self.start)?;
-                    return Ok(reply);
-                }
-                Ok(Err(status)) => return Err(pool.classify_error(self.network.target, &status)),
+            match tokio::time::timeout(rest, self.replies.next(self.network)).await {
+                Ok(reply) => return reply,
                 Err(_) if self.stalled_for() >= self.timeout => {
                     return Err(CallError::TimedOut { timeout: self.timeout });
                 }
@@ -163,35 +132,14 @@ mod tests {
     use tower::util::BoxCloneSyncService;
 
     use super::*;
-    use crate::fatal_slot::FatalSlot;
-    use crate::log::type_config::Member;
-    use crate::replication::network::client::NetworkFactory;
-    use crate::replication::network::pool::{ConnectionPool, PeerChannel};
-    use crate::replication::network::{AddressBook, ChannelError, Incarnations, Transport};
+    use crate::replication::network::pool::PeerChannel;
+    use crate::replication::network::{ChannelError, Transport};
     use crate::testing::append_request;
-    use crate::timing::Timing;
-    use crate::trust::tls::PeerName;
 
     /// A replica that refuses connections.
     #[derive(Clone, Default)]
     struct Other {
         calls: Arc<AtomicUsize>,
-    }
-
-    impl Other {
-        fn network(&self) -> PeerNetwork {
-            let pool = ConnectionPool::new(
-                PeerName::new("cluster", 1),
-                "one:7443".to_owned(),
-                Arc::new(self.clone()),
-                AddressBook::default(),
-                Incarnations::new(1, Arc::default(), FatalSlot::new()),
-                FatalSlot::new(),
-                Arc::default(),
-            );
-            let factory = NetworkFactory::new(pool, Timing::new(1), Arc::default(), Arc::default());
-            factory.client(2, &Member::default(), true)
-        }
     }
 
     impl Transport for Other {
@@ -211,7 +159,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_replica_that_refuses_connections_is_dialled_once_per_request() {
         let other = Other::default();
-        let mut network = other.network();
+        let mut network = PeerNetwork::over(other.clone());
         assert!(network.pipeline(stream::pending()).now_or_never().is_none());
         assert_eq!(other.calls.load(Ordering::Relaxed), 0);
         for attempt in 1..4 {
