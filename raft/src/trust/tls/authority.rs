@@ -11,6 +11,8 @@ use sha2::{Digest, Sha256};
 use time::{Duration, OffsetDateTime};
 use webpki::RawPublicKeyEntity;
 use webpki::aws_lc_rs::ECDSA_P256_SHA256;
+use x509_parser::certificate::X509CertificateParser;
+use x509_parser::nom::Parser as _;
 use zeroize::Zeroizing;
 
 use super::PeerName;
@@ -153,8 +155,8 @@ pub(crate) fn sha256(certificate: &CertificateDer<'_>) -> [u8; 32] {
 /// Returns the end of a certificate's validity in milliseconds since the Unix epoch; 0 if the
 /// certificate cannot be parsed.
 pub(crate) fn expires_ms(certificate: &CertificateDer<'_>) -> i64 {
-    let parsed = x509_parser::parse_x509_certificate(certificate);
-    parsed.map_or(0, |(_, certificate)| {
+    let mut parser = X509CertificateParser::new().with_deep_parse_extensions(false);
+    parser.parse(certificate.as_ref()).map_or(0, |(_, certificate)| {
         let end = certificate.validity().not_after;
         end.timestamp().saturating_mul(1000)
     })
