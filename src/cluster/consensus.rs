@@ -40,6 +40,12 @@ pub trait Consensus: Send + Sync + 'static {
         status.is_leader().then_some(status.term)
     }
 
+    /// Waits until this replica has the role of the leader, which spares a follower's tasks their
+    /// timers. It may return earlier.
+    fn await_leader_role(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+
     /// Returns the time since the last proof of a working leader.
     fn time_without_leader(&self) -> Duration {
         Duration::from_millis(self.status().leaderless_ms)

@@ -48,6 +48,9 @@ impl ThisReplica {
         loop {
             self.leadership.set(self.leading_term(&*consensus));
             next_tick(CHECK_INTERVAL).await;
+            if self.leadership.get().is_none() {
+                consensus.await_leader_role().await;
+            }
         }
     }
 

@@ -54,6 +54,11 @@ impl Consensus for Replica {
         status.is_leader().then_some(status.term)
     }
 
+    fn await_leader_role(&self) -> BoxFuture<'_, ()> {
+        let mut status = Self::status(self);
+        async move { drop(status.wait_for(Status::is_leader).await) }.boxed()
+    }
+
     fn time_without_leader(&self) -> Duration {
         Self::time_without_leader(self)
     }

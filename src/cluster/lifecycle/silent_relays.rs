@@ -48,6 +48,9 @@ pub fn spawn_silent_relays(cluster: Cluster, timing_multiplier: u32, tasks: &mut
                 }
             }
             earlier = latest;
+            if earlier.is_none() {
+                cluster.inner.consensus.await_leader_role().await;
+            }
         }
     });
 }
