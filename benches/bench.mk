@@ -18,6 +18,7 @@ BENCH_TOOLS_default := perf etcd derper
 BENCH_TOOLS_budget := perf
 BENCH_TOOLS_calls := chromium node-packages
 BENCH_TOOLS_registrations := etcd
+BENCH_TOOLS_idle := etcd
 BENCH_TOOLS_relay := derper
 BENCH_TOOLS_failover := etcd
 BENCH_TOOLS_regions := etcd

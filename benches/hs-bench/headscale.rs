@@ -1,11 +1,12 @@
 //! Rows `headscale` and `idle`: three replicas beside one headscale process with SQLite, both without TLS and
-//! without a policy, so every node sees every other.
+//! without a policy, so every node sees every other. `idle` also has three members of etcd without clients.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use futures::FutureExt as _;
 use hydrascale_benches::Registrations;
 use hydrascale_kit::cluster::{Cluster, Options};
 use hydrascale_kit::fleet::{Fleet, Plan, Policy, Start};
@@ -15,11 +16,13 @@ use hydrascale_kit::process::Process;
 use hydrascale_kit::wait;
 use serde_json::Value;
 use tokio::process::Command;
+use tokio::time::sleep;
 
 use crate::bench::{Bench, Side};
 use crate::small::NODES;
 
 pub(crate) const SIDES: [Side; 2] = [Side::Current, Side::Headscale];
+pub(crate) const IDLE_SIDES: [Side; 3] = [Side::Current, Side::Headscale, Side::Etcd];
 /// While 300 nodes join on two cores, headscale 0.29.2 ends map streams, which fails the run.
 const SIZES: [usize; 1] = [100];
 const PAIRS: usize = 3;
@@ -84,8 +87,11 @@ impl Control {
 
 pub(crate) async fn run_idle(bench: &Bench) -> Result<()> {
     for n in bench.sizes(&[NODES]) {
-        let measure = async |side| idle(bench, start(bench, side).await?, n).await;
-        bench.compare("idle", n, PAIRS, &SIDES, measure).await?;
+        let measure = async |side| match side == Side::Etcd {
+            true => idle_etcd(bench).await,
+            false => idle(bench, start(bench, side).await?, n).await,
+        };
+        bench.compare("idle", n, PAIRS, &IDLE_SIDES, measure).await?;
     }
     Ok(())
 }
@@ -142,13 +148,29 @@ async fn idle(bench: &Bench, control: Control, size: usize) -> Result<Vec<Figure
     fleet.connect(Start::default()).await;
     fleet.converge().await?;
     fleet.hold(SETTLE).await?;
-    let waiting = Activity::during(&control.pids, fleet.hold(bench.seconds(IDLE)));
-    let idle = bench.profiled("idle", &control.pids, waiting).await??;
-    let resident = resident_bytes(&control.pids)? as f64 / f64::from(1 << 20);
+    measure_idle(bench, &control.pids, fleet.hold(bench.seconds(IDLE))).await
+}
+
+async fn idle_etcd(bench: &Bench) -> Result<Vec<Figure>> {
+    let etcd = bench.etcd().await?;
+    for member in 0..etcd.size() {
+        etcd.wait_ready(member).await?;
+    }
+    sleep(SETTLE).await;
+    measure_idle(bench, &etcd.pids(), sleep(bench.seconds(IDLE)).map(Ok)).await
+}
+
+async fn measure_idle(
+    bench: &Bench,
+    pids: &[u32],
+    waiting: impl Future<Output = Result<()>>,
+) -> Result<Vec<Figure>> {
+    let idle = bench.profiled("idle", pids, Activity::during(pids, waiting)).await??;
+    let resident = resident_bytes(pids)? as f64 / f64::from(1 << 20);
     Ok(vec![
         Figure::new("cpu", idle.iter().map(Activity::share).sum::<f64>() * 100.0, "% of a core"),
         Figure::new("wake-ups", idle.iter().map(Activity::wake_up_rate).sum(), "1/s"),
-        Figure::new("resident per process", resident / control.pids.len() as f64, "MiB"),
+        Figure::new("resident per process", resident / pids.len() as f64, "MiB"),
     ])
 }
 

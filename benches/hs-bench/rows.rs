@@ -44,7 +44,7 @@ const OPTIONAL: &[Row] = rows! {
     "tailnets", CURRENT => tailnets::run;
     "hostile", CURRENT => tailnets::hostile::run;
     "headscale", headscale::SIDES => headscale::run;
-    "idle", headscale::SIDES => headscale::run_idle;
+    "idle", headscale::IDLE_SIDES => headscale::run_idle;
 };
 
 /// Returns all rows, in the order in which they run.
