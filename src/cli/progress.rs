@@ -50,22 +50,18 @@ impl<'a> Progress<'a> {
         };
         let begun = Instant::now();
         let mut ticks = interval_at(begun + DISPLAY_INTERVAL, DISPLAY_INTERVAL);
-        let mut columns = None;
-        let done = loop {
+        let mut shown = Shown { err, columns: None, end };
+        loop {
             tokio::select! {
                 biased;
-                done = &mut work => break done,
+                done = &mut work => return done,
                 _ = ticks.tick() => {
                     let line = line(name, count.bytes(), begun.elapsed());
-                    columns = Some(line.len());
-                    display(err, &format!("\r{line}"));
+                    shown.columns = Some(line.len());
+                    display(shown.err, &format!("\r{line}"));
                 }
             }
-        };
-        if let Some(columns) = columns {
-            display(err, &end(columns));
         }
-        done
     }
 
     /// Draws a bar over the previous one.
@@ -93,6 +89,21 @@ impl<'a> Progress<'a> {
         let count = Count::default();
         let counted = count.clone();
         self.run(name, &count, spawn_blocking(move || work(&counted))).await
+    }
+}
+
+/// Line on the terminal. It is also ended if the work is cancelled.
+struct Shown<'a> {
+    err: &'a mut dyn Write,
+    columns: Option<usize>,
+    end: fn(usize) -> String,
+}
+
+impl Drop for Shown<'_> {
+    fn drop(&mut self) {
+        if let Some(columns) = self.columns {
+            display(self.err, &(self.end)(columns));
+        }
     }
 }
 
@@ -184,11 +195,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_line_of_a_wait_is_erased() {
-        let mut err = Vec::new();
-        let work = Box::pin(sleep(Duration::from_millis(1500)));
-        Progress::new(Some(&mut err)).wait("wait", work).await;
-        assert_eq!(err, b"\rwait: 1 s\r         \r");
+    async fn the_line_of_a_wait_is_erased_also_if_it_is_cancelled() {
+        for [work, limit] in [[1500, 1800], [1800, 1500]] {
+            let mut err = Vec::new();
+            let work = Box::pin(sleep(Duration::from_millis(work)));
+            let waiting = Progress::new(Some(&mut err)).wait("wait", work);
+            let _ = tokio::time::timeout(Duration::from_millis(limit), waiting).await;
+            assert_eq!(err, b"\rwait: 1 s\r         \r");
+        }
     }
 
     #[tokio::test(start_paused = true)]
