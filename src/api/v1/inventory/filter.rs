@@ -244,7 +244,9 @@ impl Word {
         let negated = word.strip_prefix('-').filter(|rest| !rest.is_empty());
         let word = negated.unwrap_or(word);
         let (key, list) = word.split_once(':').unwrap_or_default();
-        let values = list.split(',');
+        // As in `tag:web,tag:db`.
+        let repeated = format!("{key}:");
+        let values = list.split(',').map(|value| value.strip_prefix(&repeated).unwrap_or(value));
         let alternatives = match key {
             "id" => {
                 let ids = values.map(|id| parse("id", id, "a number").map(NodeId));
@@ -290,7 +292,9 @@ impl Test {
             ("userid", _) => Self::UserId(UserId(parse("userid", value, "a number")?)),
             ("keyid", _) => Self::AuthKey(parse("keyid", value, "a number")?),
             ("tag", _) => Self::ManagedBy(format!("tag:{value}")),
-            ("route", _) => Self::Route(parse("route", value, "a prefix such as 10.0.0.0/24")?),
+            ("route", _) => {
+                Self::Route(parse::<IpNet>("route", value, "a prefix such as 10.0.0.0/24")?.trunc())
+            }
             ("os", _) => Self::System(value.to_owned()),
             ("version", _) => Self::Version(format!("{}.", value.trim_end_matches('.'))),
             _ => return Ok(None),

@@ -34,12 +34,20 @@ impl Search {
             .map_err(|error| ApiError::bad_request(error.to_string()).at("query.q"))?;
         let orders = format!("one of {}", SORT_ORDERS.join(", "));
         let limit = params.parsed::<std::num::NonZeroUsize>("limit", "a number above 0")?;
+        let order = params.parsed("sort", &orders)?.unwrap_or(Order::Name);
+        let is_descending = params.flag("descending")?;
+        let after = params.parsed::<Cursor>("after", "the field next of the previous page")?;
+        if after.as_ref().is_some_and(|after| after.sorting != (order as u8, is_descending)) {
+            let detail = "after is from a page with another order; keep sort and descending, or \
+                          begin again without after";
+            return Err(ApiError::bad_request(detail).at("query.after"));
+        }
         Ok(Self {
             filter,
-            order: params.parsed("sort", &orders)?.unwrap_or(Order::Name),
-            is_descending: params.flag("descending")?,
+            order,
+            is_descending,
             limit: limit.map_or(usize::MAX, usize::from),
-            after: params.parsed("after", "the field next of the previous page")?,
+            after: after.map(|after| after.position),
             has_facets: params.flag("facets")?,
             has_details,
         })
@@ -86,7 +94,8 @@ impl Search {
             rest.truncate(self.limit);
         }
         rest.sort_unstable_by(|one, other| self.compare(&one.0, &other.0));
-        page.next = rest.last().filter(|_| has_next).map(|(position, _)| position.cursor());
+        let sorting = (self.order as u8, self.is_descending);
+        page.next = rest.last().filter(|_| has_next).map(|(position, _)| position.cursor(sorting));
         let routes = route_table(state, rest.iter().map(|(_, node)| *node));
         let view = DeviceView::complete(state, base_domain);
         let encode = |(_, node)| FoundNode {
@@ -179,19 +188,26 @@ struct Position {
 }
 
 impl Position {
-    fn cursor(&self) -> String {
-        let json = serde_json::json!([self.number, self.text, self.name, self.id]);
+    fn cursor(&self, sorting: (u8, bool)) -> String {
+        let json = serde_json::json!([sorting, self.number, self.text, self.name, self.id]);
         BASE64URL_NOPAD.encode(json.to_string().as_bytes())
     }
 }
 
-impl FromStr for Position {
+/// Value of `after`.
+struct Cursor {
+    /// The order of its page, and true if that was descending.
+    sorting: (u8, bool),
+    position: Position,
+}
+
+impl FromStr for Cursor {
     type Err = ();
 
     fn from_str(cursor: &str) -> Result<Self, ()> {
         let json = BASE64URL_NOPAD.decode(cursor.as_bytes()).map_err(drop)?;
-        let (number, text, name, id) = serde_json::from_slice(&json).map_err(drop)?;
-        Ok(Self { number, text, name, id })
+        let (sorting, number, text, name, id) = serde_json::from_slice(&json).map_err(drop)?;
+        Ok(Self { sorting, position: Position { number, text, name, id } })
     }
 }
 

@@ -54,7 +54,10 @@ async fn all_words_of_a_query_must_match() {
         ("-linux", "laptop old"),
         ("managedby:tag:db has:unapproved-routes", "db"),
         ("route:10.0.0.0/8,10.1.0.0/16", "db"),
+        ("route:10.0.0.1/8,10.1.0.1/16", "db"),
         ("is:expired,tagged", "db old"),
+        ("is:expired,is:tagged", "db old"),
+        ("tag:other,tag:db", "db"),
         ("lastseen:<2999-01-01 disabled:any", "old"),
         ("lastseen:>2998-12-31T23:00:00.000Z", ""),
         ("version:1.90", "laptop"),
@@ -77,6 +80,8 @@ async fn all_words_of_a_query_must_match() {
 #[tokio::test]
 async fn an_invalid_search_names_its_cause() {
     let tailnet = three_nodes().await;
+    let (_, first) = search(&tailnet, "limit=1").await;
+    let next = first["next"].as_str().unwrap();
     for (query, cause) in [
         ("q=is:green", "use one of connected"),
         ("q=lastseen:yesterday", "invalid lastseen"),
@@ -86,6 +91,8 @@ async fn an_invalid_search_names_its_cause() {
         ("sort=colour", "one of name"),
         ("limit=0", "above 0"),
         ("after=x", "previous page"),
+        (&format!("after={next}&sort=id"), "another order"),
+        (&format!("after={next}&descending=true"), "another order"),
     ] {
         let (status, error) = search(&tailnet, &query.replace('ü', "%C3%BC")).await;
         assert!(status == 400 && error.to_string().contains(cause), "{query}: {error}");
