@@ -8,9 +8,12 @@ import { Code } from './ui';
 export function MissingScope({ what, scopes }: { what: string; scopes: string[] }) {
   const missing = scopes.filter((scope) => !can(scope));
   if (missing.length === 0 || !live.session) return null;
-  const { permissions, tailnet, tailnetState } = live.session;
+  const { limitedTo, permissions, tailnet, tailnetState } = live.session;
   if (tailnetState) return <p>{`${what} is not available while the tailnet is ${tailnetState}.`}</p>;
   const names = `${missing.length > 1 ? 'scopes' : 'scope'} ${missing.join(', ')}`;
+  // The command would also lift the limit from the scopes that the session has.
+  if (limitedTo)
+    return <p>{`${what} requires the ${names}, but this session is limited to ${limitedTo.join(', ')}.`}</p>;
   return (
     <div class="missing-scope">
       <p>
