@@ -114,12 +114,18 @@ async function severalPages({ admin }) {
   assert.equal((await response.json()).nodes.length, 100);
   await admin.see('1 to 100 of 120');
   await administer('nodes delete batch-1');
+  await admin.field('Select batch-99').check();
   await admin.click('Next page');
   await admin.seeRow('batch-101');
+  await admin.field('Select batch-120').check();
+  await admin.see(/, 2 selected/);
+  await admin.page.reload();
   await admin.seeRow('batch-120');
   await admin.field('Select all').check();
   await admin.click('Select all 119');
   await admin.see(/119 selected/);
+  await admin.fill('Search', 'batch -batch-99');
+  await admin.see(/118 selected/);
   await admin.fill('Search', 'batch-12');
   await admin.see(/^2 of \d+ nodes, 2 selected/);
   await admin.click('Remove');

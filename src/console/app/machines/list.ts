@@ -6,7 +6,7 @@ import type { FoundNode, SearchNodesResponse } from '../openapi';
 import type { Machine } from '../types';
 
 /** Number of IDs in one request, whose URL must stay short. */
-const IDS_PER_REQUEST = 200;
+export const IDS_PER_REQUEST = 200;
 /** Time after which a machine that no page asks for is no longer loaded. */
 const WANTED_MS = 10_000;
 const SUGGESTIONS_MAX = 100;

@@ -2,7 +2,7 @@
 
 import '../machines/machines.css';
 import { Check, Download, MonitorSmartphone, Plus, SearchX } from 'lucide-preact';
-import { useRef, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { asError } from '../api';
 import { download } from '../download';
 import { DialogButton, openDialog } from '../form';
@@ -13,7 +13,7 @@ import { Checklist } from '../machines/checklist';
 import { toCsv } from '../machines/csv';
 import { Details } from '../machines/details';
 import { type Facet, chosenValues, facetsOf, toggled, withLocalDays } from '../machines/facets';
-import { type Found, type Search, findMachines, readFound, readPage, searchPath } from '../machines/list';
+import { type Found, IDS_PER_REQUEST, type Search, findMachines, readFound, readPage } from '../machines/list';
 import { cleanUp } from '../machines/prune';
 import { MachineTable, SORT_ORDERS } from '../machines/table';
 import { Menu } from '../menu';
@@ -43,19 +43,22 @@ interface Listing {
   /** Reason why the query is invalid. */
   error?: string;
   order: Order;
-  setOrder: (order: Order) => void;
   /** Values of `after` that lead to this page. */
   cursors: string[];
-  setCursors: (cursors: string[]) => void;
 }
 
+// The address has the filter, the order and the page, so that the browser can return to them.
+const setQuery = (q: string) => setParameters({ q, page: '' });
+const setOrder = ({ column, isDescending }: Order) =>
+  setParameters({ sort: SORT_ORDERS[column], descending: isDescending ? 'true' : '', page: '' });
+const setCursors = (cursors: string[]) => (setParameters({ page: cursors.join('.') }), scrollTo(0, 0));
+
 function useListing(): Resource<Listing> {
-  const [order, setOrder] = useState<Order>({ column: 'Node' });
+  const column = Object.keys(SORT_ORDERS).find((name) => SORT_ORDERS[name] === parameter('sort')) ?? 'Node';
+  const order = { column, isDescending: !!parameter('descending') };
   const q = useSettled(parameter('q'));
   const search = { q: withLocalDays(q), sort: SORT_ORDERS[order.column], descending: order.isDescending };
-  const [turned, setTurned] = useState({ of: '', cursors: [] as string[] });
-  const cursors = turned.of === searchPath(search) ? turned.cursors : [];
-  const setCursors = (next: string[]) => (setTurned({ of: searchPath(search), cursors: next }), scrollTo(0, 0));
+  const cursors = parameter('page').split('.').filter(Boolean);
   const { data, error } = readPage({ ...search, limit: PAGE_SIZE, after: cursors.at(-1), facets: true });
   const invalid = error?.location === 'query.q' ? error.message : undefined;
   const last = useRef(data);
@@ -63,8 +66,10 @@ function useListing(): Resource<Listing> {
   last.current = data ?? last.current ?? (invalid ? readPage({ limit: 1, facets: true }).data : undefined);
   const isCurrent = !!data && q === parameter('q');
   const page = last.current;
+  const isEmptied = data?.machines.length === 0 && cursors.length > 0;
+  useEffect(() => void (isEmptied && setCursors(cursors.slice(0, -1))));
   return {
-    data: page && { search, page, isCurrent, error: invalid, order, setOrder, cursors, setCursors },
+    data: page && { search, page, isCurrent, error: invalid, order, cursors },
     error: invalid ? undefined : error,
   };
 }
@@ -102,45 +107,46 @@ function List() {
   );
 }
 
+/** Returns the machines with these IDs that match a query. */
+function readAmong(ids: string[], q = '') {
+  if (ids.length === 0) return [];
+  const wanted = new Set(ids);
+  const { data } = readFound({ q: ids.length > IDS_PER_REQUEST ? q : `${q} id:${ids}` });
+  return data?.filter((machine) => wanted.has(machine.id));
+}
+
 function useSelection({ search, page, isCurrent }: Listing) {
   const [selected, setSelected] = useState(new Set<string>());
-  /** Search of which the machines on all pages can be selected. */
-  const [wholeOf, setWholeOf] = useState('');
-  const matching = wholeOf === searchPath(search) ? readFound(search).data : page.machines;
-  // An action never applies to a machine that the filter hides.
-  const chosen = (isCurrent && matching?.filter((machine) => selected.has(machine.id))) || [];
+  // An action applies to the selected machines of all pages, but never to one that the filter hides.
+  const here = page.machines.filter((machine) => selected.has(machine.id));
+  const mayBeElsewhere = isCurrent && page.matching > page.machines.length ? [...selected] : [];
+  const elsewhere = readAmong(
+    mayBeElsewhere.filter((id) => !here.some((machine) => machine.id === id)),
+    search.q,
+  );
+  const chosen = isCurrent && elsewhere ? [...here, ...elsewhere] : [];
   const select = (some: Machine[], isSelected: boolean) => {
     const next = new Set(selected);
     some.forEach(({ id }) => (isSelected ? next.add(id) : next.delete(id)));
-    const isCleared = !isSelected && some === page.machines;
-    setSelected(isCleared ? new Set() : next);
-    if (isCleared) setWholeOf('');
+    setSelected(!isSelected && some === page.machines ? new Set() : next);
   };
-  async function selectMatching() {
-    select(await findMachines(search), true);
-    setWholeOf(searchPath(search));
-  }
+  const selectMatching = async () => select(await findMachines(search), true);
   return { selected, chosen, select, selectMatching };
 }
 
 function Overview(listing: Listing) {
-  const { search, page, error, order, setOrder } = listing;
+  const { search, page, error, order } = listing;
   const query = parameter('q');
   const { selected, chosen, select, selectMatching } = useSelection(listing);
   const machines = error ? [] : page.machines;
-  const hasMore = chosen.length === machines.length && chosen.length > 0 && chosen.length < page.matching;
+  const hasMore = machines.every(({ id }) => selected.has(id)) && chosen.length > 0 && chosen.length < page.matching;
   const exportShown = async () =>
     exportCsv(chosen.length > 0 ? chosen : await findMachines({ ...search, q: withLocalDays(query) }));
-  const clear = <Button onClick={() => setParameters({ q: '' })}>Clear the filter</Button>;
+  const clear = <Button onClick={() => setQuery('')}>Clear the filter</Button>;
   return (
     <>
       <div class="toolbar machine-filters">
-        <SearchField
-          label="Search"
-          hint="Name, address, user:alice, tag:web"
-          value={query}
-          onChange={(q) => setParameters({ q })}
-        />
+        <SearchField label="Search" hint="Name, address, user:alice, tag:web" value={query} onChange={setQuery} />
         {facetsOf(page.facets!).map((facet) => (
           <FilterMenu key={facet.key} facet={facet} query={query} />
         ))}
@@ -166,7 +172,7 @@ function Overview(listing: Listing) {
   );
 }
 
-function Pager({ page: { offset, machines, matching, next }, cursors, setCursors, isCurrent }: Listing) {
+function Pager({ page: { offset, machines, matching, next }, cursors, isCurrent }: Listing) {
   return (
     <div class="toolbar pager">
       {cursors.length > 0 && <Button onClick={() => setCursors(cursors.slice(0, -1))}>Previous page</Button>}
@@ -199,7 +205,7 @@ function FilterMenu({ facet: { title, key, choices }, query }: { facet: Facet; q
     label,
     note: count,
     icon: chosen.includes(value) ? Check : undefined,
-    onSelect: () => setParameters({ q: toggled(query, key, value) }),
+    onSelect: () => setQuery(toggled(query, key, value)),
   }));
   return (
     <Menu label={`Filter by ${title} ${chosen.length || ''}`.trim()} items={items}>
