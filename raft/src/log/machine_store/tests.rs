@@ -97,7 +97,7 @@ async fn readers_see_a_chunk_only_after_it_was_written() {
     assert_eq!(opened.counter.seen().applied, 3);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_slow_stream_is_written_when_it_pauses_and_a_long_one_in_bounded_batches() {
     let dir = TempDir::new().unwrap();
     let engine = Arc::new(FaultEngine::new(Arc::new(SimEngine::default())));
