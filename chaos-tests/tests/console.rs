@@ -65,17 +65,20 @@ pub(crate) fn group() -> Group {
         scenario("every page shows its content and passes axe", |context| {
             Box::pin(run(context, "pages", Tls::Off))
         }),
-        scenario("every form works with its defaults", |context| {
-            Box::pin(run(context, "forms", Tls::Off))
+        scenario("every form of a member works with its defaults", |context| {
+            Box::pin(run(context, "forms-member", Tls::Off))
         }),
         scenario("two members review access, and an auditor exports its history", |context| {
             Box::pin(run(context, "reviews", Tls::Off))
         }),
     ];
     let release = [
-        scenario("every role can submit the forms that it sees", |context| {
-            Box::pin(run(context, "forms-roles", Tls::Off))
-        }),
+        Scenario::new(
+            "every role can submit the forms that it sees",
+            4 * LIMIT,
+            NEEDS,
+            |context| Box::pin(run(context, "forms", Tls::Off)),
+        ),
         scenario("forms change only what was edited, and keep what was typed", |context| {
             Box::pin(run(context, "edits", Tls::Off))
         }),
@@ -149,6 +152,8 @@ enum Request {
     RouteTo(Vec<usize>),
     CutOff(Option<usize>),
     Measured(String, String),
+    /// Shows that a long script is not stuck.
+    Continue,
     Fail(String),
     Finish,
 }
@@ -172,7 +177,7 @@ async fn run(context: Context, script: &str, tls: Tls) -> Result<()> {
     let oidc = match script {
         "provider" => String::new(),
         // These scripts assign the roles themselves.
-        "forms" | "forms-roles" | "edits" | "sessions" => {
+        "forms" | "forms-member" | "edits" | "sessions" => {
             Provider::config("") + "webhooks: {allowed_networks: [127.0.0.0/8]}\n"
         }
         _ => Provider::config(&format!("{roles}{refresh}")),
@@ -284,6 +289,7 @@ impl Fixture {
             }
             Request::CutOff(replica) => tailnet.cut_off(replica)?,
             Request::Measured(what, value) => self.context.measured(&what, value),
+            Request::Continue => {}
             Request::Fail(reason) => bail!("{reason}"),
             Request::Finish => return Ok(None),
         }

@@ -68,6 +68,7 @@ class Tour {
         await this.#visit(start);
         location = (await this.page.evaluate(findLinks, 'main')).find((one) => !visited.has(kindOf(one)));
       }
+      await ask('continue');
     }
   }
 
@@ -255,22 +256,21 @@ async function tourRoles(open, serverUrl, endpoint, isToured) {
   return tours;
 }
 
-/** The session of the demo has all forms; these roles have few. */
-const isQuick = (role) => ['member', 'network-admin'].includes(role);
-
-module.exports = async ({ open, serverUrl, program }, isToured = isQuick) => {
+module.exports = async ({ open, serverUrl, program }, onlyRole) => {
   const endpoint = await startEndpoint();
   const [demo, roles] = await Promise.all([
-    tourDemo(open, program, endpoint),
-    tourRoles(open, serverUrl, endpoint, isToured),
+    onlyRole ? undefined : tourDemo(open, program, endpoint),
+    tourRoles(open, serverUrl, endpoint, (role) => !onlyRole || role === onlyRole),
   ]);
-  for (const { samples, submitted } of [demo, ...roles])
-    console.log(`${samples.session}:\n  ${[...submitted].join('\n  ')}`);
+  const tours = demo ? [demo, ...roles] : roles;
+  for (const { samples, submitted } of tours) console.log(`${samples.session}:\n  ${[...submitted].join('\n  ')}`);
   assert.deepEqual(
-    [demo, ...roles].flatMap((one) => one.problems),
+    tours.flatMap((one) => one.problems),
     [],
   );
   // A finder that has stopped finding would report no problem.
+  assert.ok(roles.length > 0 && roles.every(({ submitted }) => submitted.size > 0));
+  if (!demo) return;
   for (const name of [
     'Create a webhook',
     'Create a tailnet',
@@ -287,5 +287,4 @@ module.exports = async ({ open, serverUrl, program }, isToured = isQuick) => {
       [...demo.submitted].some((one) => one.includes(name)),
       `the demo's session was not offered "${name}"`,
     );
-  for (const { submitted } of roles) assert.ok(submitted.size > 0);
 };

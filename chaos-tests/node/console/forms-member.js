@@ -1,0 +1,5 @@
+// Submits the forms of a member, who has the fewest.
+
+const forms = require('./forms');
+
+module.exports = (scenario) => forms(scenario, 'member');
