@@ -101,12 +101,14 @@ async fn the_backups_of_all_releases_are_restored() {
 }
 
 #[tokio::test]
-async fn a_data_directory_of_the_previous_release_needs_no_conversion() {
-    let dir = unpack("releases/0.2.0/data.tar.gz");
-    let before = contents(&dir);
-    assert!(convert(&dir).contains("needs no conversion"));
-    assert!(contents(&dir) == before);
-    check_release(&*start(dir.path()).await);
+async fn a_data_directory_of_a_recent_release_needs_no_conversion() {
+    for version in ["0.2.0", "0.3.0"] {
+        let dir = unpack(&format!("releases/{version}/data.tar.gz"));
+        let before = contents(&dir);
+        assert!(convert(&dir).contains("needs no conversion"), "{version}");
+        assert!(contents(&dir) == before, "{version}");
+        check_release(&*start(dir.path()).await);
+    }
 }
 
 #[tokio::test]
@@ -133,21 +135,33 @@ async fn a_directory_between_its_old_and_its_new_store_is_not_taken_for_an_empty
     assert!(error.contains("`cluster convert` was interrupted"), "{error}");
 }
 
-#[tokio::test]
-async fn the_conversion_of_a_killed_follower_keeps_the_writes_that_it_had_not_applied() {
-    let dir = unpack("releases/0.1.0/killed.tar.gz");
-    let acknowledged = fs::read_to_string(testdata("releases/0.1.0/acknowledged.txt")).unwrap();
+/// Runs a command that creates a cluster from the directory of a release's killed follower, and
+/// checks that the cluster has the writes which the follower had not applied.
+async fn check_killed_follower(version: &str, words: &[&str]) {
+    let dir = unpack(&format!("releases/{version}/killed.tar.gz"));
+    let acknowledged = testdata(&format!("releases/{version}/acknowledged.txt"));
+    let acknowledged = fs::read_to_string(acknowledged).unwrap();
     let applied = Machine::new();
     Replica::peek(&dir.path().join("new"), &applied).unwrap();
     assert!(acknowledged.lines().any(|name| applied.state().user_by_name(name).is_none()));
 
-    let output = convert(&dir);
-    assert!(!output.contains("refused,"), "{output}");
+    let (code, out, err) = call_apart(dir.path(), words);
+    assert!(code == 0 && !format!("{out}{err}").contains("refused,"), "{out}{err}");
     let machine = start(dir.path()).await;
     check_release(&machine);
     for name in acknowledged.lines() {
         assert!(machine.state().user_by_name(name).is_some(), "{name} is lost");
     }
+}
+
+#[tokio::test]
+async fn the_conversion_of_a_killed_follower_keeps_the_writes_that_it_had_not_applied() {
+    check_killed_follower("0.1.0", &["cluster", "convert", "--force"]).await;
+}
+
+#[tokio::test]
+async fn the_recovery_of_a_killed_follower_keeps_the_writes_that_it_had_not_applied() {
+    check_killed_follower("0.3.0", &["cluster", "recover", "--unsafe", "--force"]).await;
 }
 
 #[test]

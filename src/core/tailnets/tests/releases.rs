@@ -26,7 +26,10 @@ use prost::Message;
 
 use crate::{Applied, Tailnets};
 
-const RELEASES: [Release; 1] = [Release { version: "0.2.0", level: 5, commands: 140 }];
+const RELEASES: [Release; 2] = [
+    Release { version: "0.2.0", level: 5, commands: 140 },
+    Release { version: "0.3.0", level: 6, commands: 162 },
+];
 /// Entries between two digests of the state, which are slow to compute.
 const STATE_INTERVAL: u64 = 100;
 
