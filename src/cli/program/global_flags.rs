@@ -4,6 +4,7 @@
 use clap::{Arg, Command};
 
 use super::dry_run;
+use super::help::begins_with;
 
 const HEADING: &str = "Global options";
 
@@ -93,7 +94,7 @@ fn add_below(mut command: Command, parents: &str, flags: &[Arg]) -> Command {
 
 /// `path` is the full name of the command, with a space at its end.
 fn affects(flag: &Arg, command: &Command, path: &str) -> bool {
-    let is_in = |list: &[&str]| list.iter().any(|name| path.starts_with(&format!("{name} ")));
+    let is_in = |list: &[&str]| list.iter().any(|name| begins_with(path, name));
     match flag.get_id().as_str() {
         "config" => !is_in(WITHOUT_CONFIG),
         "output" => !is_in(WITHOUT_OUTPUT),

@@ -125,7 +125,9 @@ pub fn tree<C: Subcommand>(program: &'static str) -> Command {
     if program == "headscale" {
         return root;
     }
-    let root = global_flags::arrange(root).mut_subcommands(|command| with_examples(command, ""));
+    let examples = Vec::from_iter(EXAMPLES.lines());
+    let root = global_flags::arrange(root)
+        .mut_subcommands(|command| with_examples(command, "", &examples));
     let template = format!(
         "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{}{CONVENTIONS}\nOptions:\n{{options}}{{after-help}}",
         groups(&root, LESS_COMMON)
@@ -164,14 +166,16 @@ fn listed<'a>(parent: &'a Command, name: &str) -> Option<&'a Command> {
     parent.find_subcommand(name).filter(|subcommand| !subcommand.is_hide_set())
 }
 
-/// Adds the examples to a command and its subcommands. `parents` are the words before it, each with a space.
-fn with_examples(command: Command, parents: &str) -> Command {
+/// Adds the examples to a command and its subcommands. `parents` are the words before it, each with a space,
+/// and `candidates` are the examples that begin with those words.
+fn with_examples(command: Command, parents: &str, candidates: &[&'static str]) -> Command {
     let path = format!("{parents}{} ", command.get_name());
     if command.is_hide_set() || TEST_TOOLS.contains(&path.trim_end()) {
         return command.hide(true);
     }
-    let own = EXAMPLES.lines().filter(|line| format!("{line} ").starts_with(&path));
-    let mut examples = Vec::from_iter(own);
+    let own = candidates.iter().copied().filter(|line| begins_with(line, path.trim_end()));
+    let own = Vec::from_iter(own);
+    let mut examples = own.clone();
     if command.has_subcommands() {
         let next_word = |line: &&'static str| line.get(path.len()..)?.split(' ').next();
         examples.retain(|line| {
@@ -181,11 +185,16 @@ fn with_examples(command: Command, parents: &str) -> Command {
         examples.dedup_by_key(|line| next_word(line));
         examples.truncate(OVERVIEW_EXAMPLES_MAX);
     }
-    let command = command.mut_subcommands(|below| with_examples(below, &path));
+    let command = command.mut_subcommands(|below| with_examples(below, &path, &own));
     match examples.is_empty() {
         true => command,
         false => command.after_help(examples_text(examples)),
     }
+}
+
+/// Returns true if `words` are the first whole words of a command line.
+pub(super) fn begins_with(line: &str, words: &str) -> bool {
+    line.strip_prefix(words).is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
 }
 
 fn examples_text<'a>(lines: impl IntoIterator<Item = &'a str>) -> String {
