@@ -300,7 +300,7 @@ async fn approve_routes(mut args: RoutesArgs, context: &mut Context<'_, '_>) -> 
 
 async fn list_routes(node: Option<&str>, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let id = find_filter(context.api()?, node).await?;
-    let mut nodes = context.api()?.call(LIST_NODES.call([])).await?.nodes;
+    let mut nodes = context.api()?.call(LIST_NODES.call([]).query("routes", true)).await?.nodes;
     nodes.retain(|node| {
         let lists = [&node.approved_routes, &node.available_routes, &node.subnet_routes];
         let has_routes = lists.iter().any(|list| !list.is_empty());
