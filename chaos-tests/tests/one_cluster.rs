@@ -177,6 +177,13 @@ async fn superseded(context: Context) -> Result<()> {
     cluster.retry_command(0, &["cluster", "keep"]).await?;
     for index in 0..2 {
         cluster.wait_ready(index).await?;
+        // A cluster yields only to one that reports a quorum, which can be later than its readiness.
+        wait::until_ok("the kept cluster reports a quorum", SETTLE_LIMIT, async || {
+            let status = cluster.status(index).await?;
+            ensure!(status["quorum"] == true, "{status}");
+            Ok(())
+        })
+        .await?;
     }
     start_yielding(&mut cluster, 2).await?;
     cluster.check_alive()
