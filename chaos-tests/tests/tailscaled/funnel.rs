@@ -42,11 +42,13 @@ pub(crate) async fn publish_and_withdraw(context: Context) -> Result<()> {
     let mut site = Site::start(&context).await?;
     let laptop = site.tailnet.join("laptop", "").await?;
     let mut first = site.ingress(0, "").await?;
-    let second = site.ingress(1, "").await?;
     let funnel = format!("funnel --bg {}", site.port);
     site.web.expect(&funnel, "does not allow Funnel").await?;
-    site.publish("443").await?;
+    // The client publishes only an allowed port, but keeps it when the policy no longer allows it.
+    site.publish("443,8443").await?;
     site.web.run(&format!("funnel --bg --https=8443 {}", site.port)).await?;
+    site.tailnet.set_policy(&policy(Some("443"))).await?;
+    let second = site.ingress(1, "").await?;
     for ip in INGRESS_IPS {
         site.expect_page(ip, 443).await?;
     }
