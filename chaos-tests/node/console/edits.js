@@ -111,8 +111,8 @@ const CASES = {
       await admin.click('Add split domain');
       await admin.see('the next apply may revert it');
       assert.equal((await dns(admin)).splitDNS['managed.example.com'], undefined);
+      await admin.answer('Apply');
     });
-    await admin.page.getByRole('button', { name: 'Apply', exact: true }).click();
     await admin.page.locator('dialog').first().waitFor({ state: 'detached' });
     assert.deepEqual(addresses((await dns(admin)).splitDNS['managed.example.com']), [FIRST]);
     await mark('');

@@ -114,9 +114,10 @@ async function severalPages({ admin }) {
   assert.equal((await response.json()).nodes.length, 100);
   await admin.see('1 to 100 of 120');
   await administer('nodes delete batch-1');
+  await admin.see('1 to 100 of 119');
   await admin.field('Select batch-99').check();
   await admin.click('Next page');
-  await admin.seeRow('batch-101');
+  await admin.seeRow('batch-102');
   await admin.field('Select batch-120').check();
   await admin.see(/, 2 selected/);
   await admin.page.reload();
