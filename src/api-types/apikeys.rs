@@ -9,8 +9,8 @@ use utoipa::ToSchema;
 
 use crate::Method::{Delete, Get, Post};
 use crate::Permission::{Read, Write};
-use crate::parameter::Kind::Text;
-use crate::parameter::{DETAILS, path};
+use crate::parameter::Kind::{Id, Text};
+use crate::parameter::{DETAILS, path, query};
 use crate::schema::Time;
 use crate::{ApiKeyJson, Endpoint, IdText, NoBody, Warnings};
 
@@ -18,7 +18,7 @@ pub const LIST_API_KEYS: Endpoint<NoBody, KeysResponse> =
     Endpoint::v1(Get, "/apikey", Read(ApiKeys), "apikey.list")
         .openapi("listApiKeys", "List API keys")
         .grpc("ListApiKeys")
-        .parameters(&[DETAILS]);
+        .parameters(&[query("user", Id, "Filter by owner."), DETAILS]);
 
 pub const CREATE_API_KEY: Endpoint<CreateRequest, KeyResponse> =
     Endpoint::v1(Post, "/apikey", Write(ApiKeys), "apikey.create")

@@ -7,12 +7,15 @@ use utoipa::ToSchema;
 
 use crate::Method::Get;
 use crate::Permission::Read;
+use crate::parameter::Kind::Id;
+use crate::parameter::query;
 use crate::schema::Time;
 use crate::{Endpoint, NoBody};
 
 pub const LIST_GROUPS: Endpoint<NoBody, GroupsResponse> =
     Endpoint::v1(Get, "/group", Read(Users), "group.list")
-        .openapi("listGroups", "List groups with their members and uses");
+        .openapi("listGroups", "List groups with their members and uses")
+        .parameters(&[query("user", Id, "Only the groups of this user, without other members.")]);
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]

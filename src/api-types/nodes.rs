@@ -29,6 +29,7 @@ pub const LIST_NODES: Endpoint<NoBody, NodesResponse> =
             query("waiting", Flag, "Filter by awaitsApproval."),
             query("routes", Flag, "Only nodes with an advertised or an approved route."),
             query("unapprovedRoutes", Flag, "Only nodes that advertise an unapproved route."),
+            query("counts", Flag, "Add the numbers of all nodes, whatever the filters."),
         ])
         .for_limited_keys();
 
@@ -143,6 +144,21 @@ pub struct NodeResponse {
 #[derive(Clone, Serialize, Deserialize, ToSchema)]
 pub struct NodesResponse {
     pub nodes: Vec<NodeJson>,
+    /// Absent unless they were requested.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub counts: Option<NodeCounts>,
+}
+
+/// Numbers of the nodes that the caller may read.
+#[derive(Clone, Copy, Default, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct NodeCounts {
+    pub total: usize,
+    pub online: usize,
+    pub expired: usize,
+    /// Nodes whose client is older than the recommended one.
+    pub outdated: usize,
+    pub awaiting_approval: usize,
 }
 
 #[derive(Clone, Serialize, Deserialize, ToSchema)]

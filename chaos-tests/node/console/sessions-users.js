@@ -1,4 +1,4 @@
-// Steps of sessions.js about users who are created before their first sign-in.
+// Steps of sessions.js about users: their page, and those who are created before their first sign-in.
 const assert = require('node:assert/strict');
 const { send } = require('./company');
 const { administer } = require('./fixture');
@@ -69,4 +69,27 @@ async function noLinkWithoutTheScope({ open }) {
   await limited.page.close();
 }
 
-exports.preparedUsers = [pendingLink, laterLink, noLinkWithoutTheScope];
+async function pageOfOneUser({ admin }) {
+  const { id } = (await users(admin)).find((user) => user.name === 'pat');
+  const { key } = await administer(`preauthkeys create -u ${id}`);
+  await admin.visit(`users/${id}`);
+  const wholeLists = [];
+  const record = (request) => {
+    const { pathname, searchParams } = new URL(request.url());
+    const isList = /\/(user|users|group|apikey|preauthkey)$/.test(pathname);
+    if (isList && !searchParams.has('user') && !searchParams.has('id')) wholeLists.push(pathname);
+  };
+  admin.page.on('request', record);
+  await admin.page.reload();
+  await admin.see(new RegExp(key.slice(0, 'hskey-auth-'.length + 8)));
+  await admin.see('API keys and sessions');
+  await admin.settle();
+  admin.page.off('request', record);
+  assert.deepEqual(wholeLists, []);
+  for (const unknown of ['0', '99999', 'pat']) {
+    await admin.visit(`users/${unknown}`);
+    await admin.see('This user does not exist or was deleted');
+  }
+}
+
+exports.userSteps = [pendingLink, laterLink, noLinkWithoutTheScope, pageOfOneUser];

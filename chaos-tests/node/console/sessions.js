@@ -3,7 +3,7 @@ const assert = require('node:assert/strict');
 const { send } = require('./company');
 const { administer, ask, createKey } = require('./fixture');
 const { check } = require('./pages');
-const { preparedUsers } = require('./sessions-users');
+const { userSteps } = require('./sessions-users');
 const { nodeRows } = require('./sessions-nodes');
 
 /** The console probes once a second, and reads its settings at least every five. */
@@ -18,7 +18,7 @@ module.exports = async ({ open, serverUrl }) => {
     secondTailnet,
     foreignTailnet,
     ...nodeRows,
-    ...preparedUsers,
+    ...userSteps,
     suspension,
     endedSession,
     lockouts,

@@ -6,11 +6,11 @@ use hydrascale_api_types::Sentence;
 use hydrascale_api_types::inventory::NodeChanges;
 use serde_json::json;
 
-use super::permissions::start;
+use super::permissions::{call, start};
 use super::scopes::local_key;
 use crate::Access;
 use crate::routes::SERVED;
-use crate::testing::TestTailnet;
+use crate::testing::{TestTailnet, session};
 
 const SENTENCES: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/../console/app/audit/endpoint_actions.json");
@@ -197,4 +197,32 @@ async fn nodes_are_found_by_name_address_and_unapproved_routes() {
         let nodes = listing.as_array().unwrap();
         assert!(nodes.len() == count && nodes.iter().all(|node| node["id"] == "2"), "{query}");
     }
+}
+
+#[tokio::test]
+async fn counts_ignore_the_filter_but_not_the_limits_of_a_key() {
+    let mut tailnet = TestTailnet::new().await;
+    tailnet.node("ann", "laptop", &[]).await;
+    tailnet.node("bob", "phone", &[]).await;
+    for (scopes, total) in [(json!([]), 2), (json!(["devices:core:read", "user:1"]), 1)] {
+        let key = local_key(&tailnet, scopes).await;
+        for query in ["counts=true", "counts=true&routes=true"] {
+            let list = call(&tailnet, &key, &format!("GET /node?{query}"), json!({})).await.1;
+            assert_eq!(list["counts"]["total"], total, "{query}");
+        }
+        let list = call(&tailnet, &key, "GET /node?routes=true", json!({})).await.1;
+        assert_eq!(list, json!({"nodes": []}));
+    }
+}
+
+#[tokio::test]
+async fn api_keys_are_found_by_their_user() {
+    let tailnet = TestTailnet::new().await;
+    for (id, name) in [(1, "ann"), (2, "bob")] {
+        tailnet.user(name).await;
+        session(&tailnet, id).await;
+    }
+    local_key(&tailnet, json!([])).await;
+    let keys = tailnet.ok("GET", "/apikey?user=2", json!({})).await["apiKeys"].take();
+    assert_eq!(Vec::from_iter(keys.as_array().unwrap().iter().map(|key| &key["userId"])), ["2"]);
 }

@@ -82,6 +82,15 @@ async fn a_group_has_the_members_that_rules_match_and_every_use() {
 }
 
 #[tokio::test]
+async fn the_groups_of_a_user_have_no_other_members() {
+    let tailnet = start().await;
+    let of_user =
+        async |id| lines(&tailnet.call("GET", &format!("/group?user={id}"), None).await.1);
+    assert_eq!(of_user(3).await, ["group:dev [3] acls", "group:ops@idp [3] "]);
+    assert_eq!(of_user(4).await, [""; 0]);
+}
+
+#[tokio::test]
 async fn a_key_that_may_not_read_the_policy_gets_only_the_groups_of_providers() {
     let tailnet = start().await;
     let key = local_key(&tailnet, json!(["users:read"])).await;

@@ -41,8 +41,11 @@ pub(crate) fn routes() -> Routes {
 
 async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<KeysResponse> {
     let state = call.state();
-    let has_details = call.params()?.flag("details")?;
-    let keys = state.api_keys().map(|key| ApiKeyJson {
+    let params = call.params()?;
+    let user = params.id("user")?;
+    let has_details = params.flag("details")?;
+    let keys = state.api_keys().filter(|key| user.is_none() || key.user_id.map(|id| id.0) == user);
+    let keys = keys.map(|key| ApiKeyJson {
         creator: has_details.then(|| key.creator.clone()),
         ..ApiKeyJson::new(key)
     });

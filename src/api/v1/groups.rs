@@ -10,6 +10,7 @@ use hydrascale_config::OidcConfig;
 use hydrascale_policy::explain::{Group, Member, MemberSource, groups, provider_groups};
 use hydrascale_state::rights::{Area, Rights};
 use hydrascale_state::{State, provider_group};
+use hydrascale_types::UserId;
 
 use crate::blocking::run_blocking;
 use crate::call::Call;
@@ -27,6 +28,7 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<GroupsResponse> {
     let reads = |area| call.caller().rights().covers(Rights::read(area));
     let has_policy = reads(Area::Policy);
     let reads_dns = reads(Area::Dns);
+    let user = call.params()?.id("user")?.map(UserId);
     let input = call.netmap_input().await?;
     let oidc = call.oidc();
     run_blocking(move || {
@@ -39,6 +41,12 @@ async fn list(call: Call, _: Path<0>, _: NoBody) -> ApiResult<GroupsResponse> {
         // The group of a provider exists without members as soon as something names it.
         for name in uses.keys().filter(|name| name.starts_with("group:") && name.contains('@')) {
             all.entry(name.clone()).or_default();
+        }
+        if user.is_some() {
+            all.retain(|_, group| {
+                group.members.retain(|member| member.user == user);
+                !group.members.is_empty()
+            });
         }
         let groups = all.into_iter().map(|(name, group)| render(name, group, &mut uses)).collect();
         GroupsResponse { groups, has_policy }

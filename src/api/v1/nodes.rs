@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::response::{IntoResponse, Response};
+use hydrascale_api_types::nodes::updates::missing_release;
 use hydrascale_api_types::nodes::{
-    self as endpoints, BackfillResponse, ExpireRequest, MoveRequest, NodeResponse, NodesResponse,
-    RoutesRequest, TagsRequest,
+    self as endpoints, BackfillResponse, ExpireRequest, MoveRequest, NodeCounts, NodeResponse,
+    NodesResponse, RoutesRequest, TagsRequest,
 };
 use hydrascale_api_types::{Empty, NoBody, NodeJson, NodeView};
 use hydrascale_netmap::dns::alias_value;
@@ -61,9 +62,10 @@ async fn list(call: Call, _: Path<0>, _: RawBody<NoBody>) -> ApiResult<Response>
     let waiting = params.optional_flag("waiting")?;
     let named = params.text("name").map(|text| named_node(&call, &state, text));
     let needs_routes = params.flag("unapprovedRoutes")?;
+    let has_counts = params.flag("counts")?;
     let is_filtered =
         user.is_some() || waiting.is_some() || named.is_some() || needs_routes || is_router;
-    if !is_filtered && !call.caller().is_limited_key() {
+    if !is_filtered && !has_counts && !call.caller().is_limited_key() {
         return call.node_list().respond(&call).await;
     }
     let caller = call.caller().clone();
@@ -84,10 +86,29 @@ async fn list(call: Call, _: Path<0>, _: RawBody<NoBody>) -> ApiResult<Response>
         });
         let routes = route_table(&state, nodes.iter().map(|node| &***node));
         let encode = |node: &Arc<Node>| NodeJson::new(&state, node, NodeView::List(&routes), now);
-        Json(NodesResponse { nodes: nodes.into_iter().map(encode).collect() }).into_response()
+        let seen = state.nodes().filter(|node| caller.sees(node.user_id, &node.tags));
+        let counts = has_counts.then(|| count(&state, seen, now));
+        Json(NodesResponse { nodes: nodes.into_iter().map(encode).collect(), counts })
+            .into_response()
     });
     let list = async { list.await.into_response() };
     Ok(call.run_as_expensive(list).await)
+}
+
+fn count<'a>(
+    state: &State,
+    nodes: impl Iterator<Item = &'a Arc<Node>>,
+    now: Timestamp,
+) -> NodeCounts {
+    let mut counts = NodeCounts::default();
+    for node in nodes {
+        counts.total += 1;
+        counts.online += usize::from(state.is_connected(node));
+        counts.expired += usize::from(node.is_expired(now));
+        counts.outdated += usize::from(missing_release(state, node).is_some());
+        counts.awaiting_approval += usize::from(node.awaits_approval);
+    }
+    counts
 }
 
 /// Returns a table that is right for these nodes. It is empty unless one of them is a router.

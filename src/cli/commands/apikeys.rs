@@ -1,5 +1,6 @@
 //! The `apikeys` commands.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
@@ -190,10 +191,9 @@ async fn list(names: &[String], context: &mut Context<'_, '_>) -> anyhow::Result
         true => if_allowed(context.api()?, LIST_USERS.call([])).await?.map(|list| list.users),
         false => None,
     };
-    let user_name = |id: &String| {
-        let user = users.iter().flatten().find(|user| user.id.to_string() == *id);
-        user.map_or_else(|| id.clone(), label)
-    };
+    let labels =
+        BTreeMap::from_iter(users.iter().flatten().map(|user| (user.id.to_string(), label(user))));
+    let user_name = |id: &String| labels.get(id).unwrap_or(id).clone();
     for key in &keys {
         let cells = [
             key.id.to_string().into(),

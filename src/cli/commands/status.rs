@@ -9,7 +9,7 @@ use hydrascale_api_types::access::{LIST_ACCESS_REQUESTS, RequestState};
 use hydrascale_api_types::cluster::{ClusterReport, GET_CLUSTER_STATUS};
 use hydrascale_api_types::dns::profiles::LIST_DNS_PROFILES;
 use hydrascale_api_types::logins::LIST_PENDING_LOGINS;
-use hydrascale_api_types::nodes::LIST_NODES;
+use hydrascale_api_types::nodes::{LIST_NODES, NodeCounts};
 use hydrascale_api_types::session::{GET_SESSION, SessionResponse};
 use hydrascale_api_types::{Call, NoBody, NodeJson};
 use hydrascale_findings::{Finding, Severity};
@@ -59,16 +59,6 @@ struct Status {
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct NodeCounts {
-    total: usize,
-    online: usize,
-    expired: usize,
-    outdated: usize,
-    awaiting_approval: usize,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
 struct RouteCounts {
     awaiting_approval: usize,
     /// Approved routes that no online node serves.
@@ -89,7 +79,7 @@ struct ClusterHealth {
 pub async fn run(args: StatusArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let status = Status::fetch(context.api()?).await?;
     context.out.result(&status.render(), &status)?;
-    if status.nodes.is_none() {
+    if status.routes.is_none() {
         context.out.hint(
             "This overview shows only what you have permission to read (see `hydrascale whoami`).",
         );
@@ -132,7 +122,8 @@ pub(super) fn block_of(session: &SessionResponse) -> Option<String> {
 impl Status {
     async fn fetch(api: &ApiClient) -> Result<Self, ClientError> {
         let session = api.call(GET_SESSION.call([]).stale()).await?;
-        let nodes = read(api, &session, LIST_NODES.call([])).await?;
+        let call = LIST_NODES.call([]).query("routes", true).query("counts", true);
+        let routers = read(api, &session, call).await?;
         let logins = read(api, &session, LIST_PENDING_LOGINS.call([])).await?;
         let access = read(api, &session, LIST_ACCESS_REQUESTS.call([])).await?;
         // Only the first tailnet has the routes of the cluster.
@@ -150,8 +141,8 @@ impl Status {
             server: api.server_name(),
             tailnet: session.tailnet.unwrap_or_else(|| FIRST_TAILNET_NAME.to_owned()),
             caller: session.actor,
-            nodes: nodes.as_ref().map(|list| NodeCounts::of(&list.nodes)),
-            routes: nodes.map(|list| RouteCounts::of(&list.nodes)),
+            nodes: routers.as_ref().and_then(|list| list.counts),
+            routes: routers.map(|list| RouteCounts::of(&list.nodes)),
             pending_logins: logins.map(|list| list.registrations.len() + list.ssh_logins.len()),
             pending_access_requests: access.map(|list| {
                 list.requests
@@ -204,18 +195,6 @@ impl Status {
         }
         lines.extend(self.warnings.iter().map(|warning| format!("Warning: {warning}")));
         lines.join("\n")
-    }
-}
-
-impl NodeCounts {
-    fn of(nodes: &[NodeJson]) -> Self {
-        Self {
-            total: nodes.len(),
-            online: nodes.iter().filter(|node| node.online).count(),
-            expired: nodes.iter().filter(|node| is_expired(node)).count(),
-            outdated: nodes.iter().filter(|node| node.recommended_version.is_some()).count(),
-            awaiting_approval: nodes.iter().filter(|node| node.awaits_approval).count(),
-        }
     }
 }
 

@@ -20,6 +20,20 @@ fn the_status_counts_nodes_replicas_and_pending_logins() {
 }
 
 #[test]
+fn the_status_counts_all_nodes_and_fetches_only_the_routers() {
+    let replica = Replica::start(async |socket| {
+        let expect_router = |list: &mut Value| assert_eq!(list["nodes"][0]["givenName"], "router");
+        serve_edited(office().await, socket, "/api/v1/node", expect_router);
+    });
+    run(&replica, "nodes expire 1 --force").unwrap();
+    let status: Value = serde_json::from_str(&run(&replica, "status -o json").unwrap()).unwrap();
+    assert_eq!(
+        status["nodes"],
+        json!({"total": 6, "online": 0, "expired": 1, "outdated": 0, "awaitingApproval": 0})
+    );
+}
+
+#[test]
 fn the_status_shows_routes_that_need_approval_or_are_offline() {
     let replica = Replica::start(async |socket| serve(office().await, socket));
     for (verb, expected) in [("revoke", "route approval"), ("approve", " offline (see")] {

@@ -5,7 +5,7 @@ import { useState } from 'preact/hooks';
 import { read } from '../live';
 import type { ListAuditActorsResponse } from '../openapi';
 import { Icon } from '../ui';
-import { readUsers } from '../users/list';
+import { readUser } from '../users/list';
 import { actorIn, actorName, distinctActors } from './actor_names';
 
 /** Returns the people and credentials whose names contain a text. */
@@ -19,7 +19,7 @@ export function readActorName(actor: string) {
   if (!actor.startsWith('user:')) return actor;
   const found = readActors(actor).find((other) => other.actor === actor);
   // A user who has done nothing is not among the actors.
-  const description = found?.description ?? readUsers().data?.users.find(({ id }) => actor === `user:${id}`)?.name;
+  const description = found?.description ?? readUser(actor.slice('user:'.length)).data?.name;
   return description === undefined ? actor : actorName({ actor, description });
 }
 

@@ -27,9 +27,11 @@ export const readCredentials = () => read<ListKeysResponse>(`${CREDENTIALS}?deta
 
 export const hasExpired = ({ expiration = null }: AuthKey | ApiKey) => hasPassed(expiration, now() + CLOCK_AHEAD_MS);
 
-export function readAuthKeys(): Resource<AuthKey[]> {
+const ownedBy = (userId?: string) => (userId ? `&user=${userId}` : '');
+
+export function readAuthKeys(userId?: string): Resource<AuthKey[]> {
   if (!can('auth_keys:read')) return { data: [] };
-  const { data, error } = read<{ preAuthKeys: AuthKey[] }>('/v1/preauthkey?details=true&nodes=true');
+  const { data, error } = read<{ preAuthKeys: AuthKey[] }>(`/v1/preauthkey?details=true&nodes=true${ownedBy(userId)}`);
   function complete(stored: AuthKey): AuthKey {
     // This list has the year 1 for an auth key without an expiry.
     const key = { ...stored, expiration: stored.expiration?.startsWith('0001') ? null : stored.expiration };
@@ -41,9 +43,9 @@ export function readAuthKeys(): Resource<AuthKey[]> {
   return { data: data?.preAuthKeys.map(complete).reverse(), error };
 }
 
-export function readApiKeys(): Resource<ApiKey[]> {
+export function readApiKeys(userId?: string): Resource<ApiKey[]> {
   if (!can('api_access_tokens:read')) return { data: [] };
-  const { data, error } = read<{ apiKeys: ApiKey[] }>('/v1/apikey?details=true');
+  const { data, error } = read<{ apiKeys: ApiKey[] }>(`/v1/apikey?details=true${ownedBy(userId)}`);
   function complete(key: ApiKey): ApiKey {
     const prefix = prefixOf(key.prefix);
     return {

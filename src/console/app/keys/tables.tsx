@@ -8,6 +8,7 @@ import { Menu } from '../menu';
 import { link } from '../route';
 import { Table } from '../table';
 import { count } from '../text';
+import type { User } from '../types';
 import { Badge, Chip, Time } from '../ui';
 import { readUsers, userLink } from '../users/list';
 import { revokeAsStolen, revokeCredential } from './lineage';
@@ -118,8 +119,15 @@ export function AuthKeyTable({ keys, empty }: { keys: AuthKey[]; empty: Componen
 const canRevoke = ({ scopes = ['all'] }: ApiKey) =>
   can('all') || (can('api_access_tokens') && scopes.every((scope) => /^(user|tag):/.test(scope) || can(scope)));
 
-export function ApiKeyTable({ keys, empty }: { keys: ApiKey[]; empty: ComponentChildren }) {
-  const users = new Map(readUsers().data?.users.map((user) => [user.id, user.name]));
+interface ApiKeyTableProps {
+  keys: ApiKey[];
+  /** Users to whom the keys belong; all users if absent. */
+  owners?: User[];
+  empty: ComponentChildren;
+}
+
+export function ApiKeyTable({ keys, owners, empty }: ApiKeyTableProps) {
+  const users = new Map((owners ?? readUsers().data?.users)?.map((user) => [user.id, user.name]));
   const owner = ({ userId }: ApiKey) => (userId ? (users.get(userId) ?? `user ${userId}`) : '');
   const columns = {
     Key: (key: ApiKey) => (

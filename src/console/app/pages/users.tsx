@@ -13,20 +13,23 @@ import { createUser } from '../users/create';
 import { UserPage } from '../users/details';
 import { inviteGuest } from '../users/guests';
 import { inviteWithSso } from '../users/invite';
-import { type Person, readPeople } from '../users/list';
+import { type Person, readPeople, readPerson } from '../users/list';
 import { userName } from '../users/name';
 import { ExportUsers, SelectionButtons } from '../users/selection';
 import { UserTable, roleOf, sourceOf, stateOf } from '../users/table';
 
 export function Users() {
-  const [{ id }, people] = [route(), readPeople()];
+  const { id } = route();
   if (!id) return <List />;
   if (id === DELETED) return <DeletedUsers />;
-  const user = people.data?.find((person) => person.id === id);
-  if (user) return <UserPage user={user} />;
+  const person = readPerson(id);
+  if (person.data) return <UserPage user={person.data} />;
   return (
     <Page title="User" back={['Users', '#/users']}>
-      <Loaded from={people} show={() => <Empty icon={People} title="This user does not exist or was deleted" />} />
+      <Loaded
+        from={{ data: person.data === null, error: person.error }}
+        show={() => <Empty icon={People} title="This user does not exist or was deleted" />}
+      />
     </Page>
   );
 }

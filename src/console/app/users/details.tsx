@@ -114,6 +114,7 @@ function Machines({ user }: { user: Person }) {
 function AuthKeys({ user }: { user: Person }) {
   const created = createdBy(user);
   const ids = new Set(created?.map((entity) => entity.id));
+  const hasCreatedKeys = created?.some((entity) => entity.id.startsWith('auth-key:'));
   const show = (keys: AuthKey[]) => (
     <AuthKeyTable
       keys={keys.filter((key) => key.user?.id === user.id || ids.has(`auth-key:${key.id}`))}
@@ -126,7 +127,7 @@ function AuthKeys({ user }: { user: Person }) {
   );
   return (
     <Section title="Pre-auth keys">
-      <Loaded from={readAuthKeys()} show={show} />
+      <Loaded from={readAuthKeys(hasCreatedKeys ? undefined : user.id)} show={show} />
     </Section>
   );
 }
@@ -141,10 +142,10 @@ function Created({ user }: { user: Person }) {
 }
 
 function ApiKeys({ user }: { user: Person }) {
-  const keys = readApiKeys().data?.filter((key) => key.userId === user.id && key.isValid);
+  const keys = readApiKeys(user.id).data?.filter((key) => key.userId === user.id && key.isValid);
   return keys?.length ? (
     <Section title="API keys and sessions">
-      <ApiKeyTable keys={keys} empty="" />
+      <ApiKeyTable keys={keys} owners={[user]} empty="" />
     </Section>
   ) : null;
 }

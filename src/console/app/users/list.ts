@@ -86,5 +86,25 @@ export function readPeople(): Resource<Person[]> {
   };
 }
 
+/** Returns the user with an ID, or null if there is none. */
+export function readUser(id: string): Resource<User | null> {
+  // The API takes the ID 0 for all users.
+  if (!can('users:read') || !/^[1-9]\d{0,18}$/.test(id)) return { data: null };
+  const { data, error } = read<{ users: User[] }>(`/v1/user?id=${id}`);
+  return { data: data && (data.users[0] ?? null), error };
+}
+
+/** Like `readPeople`, for one user. */
+export function readPerson(id: string): Resource<Person | null> {
+  const { data: user, error } = readUser(id);
+  if (!user) return { data: user, error };
+  const groups = read<ListGroupsResponse>(`/v1/group?user=${id}`);
+  const allGroups = (groups.data?.groups ?? NO_GROUPS)
+    .filter((group) => memberIds(group).has(id))
+    .map((group) => group.name);
+  const activity = read<Activity>(`/v2/users/${id}`).data;
+  return { data: { ...user, activity, allGroups }, error: error ?? groups.error };
+}
+
 export const userLink = ({ id }: { id: string }) => `#/users/${id}`;
 export const groupLink = (name: string) => `#/groups/${encodeURIComponent(name)}`;
