@@ -4,11 +4,13 @@ import './audit.css';
 import { useState } from 'preact/hooks';
 import { can, read } from '../live';
 import { readMachine } from '../machines/list';
-import type { GetPolicyVersionResponse, ListUsersResponse } from '../openapi';
+import type { GetPolicyVersionResponse } from '../openapi';
 import { diff } from '../policy/diff';
+import { route } from '../route';
 import { count, withoutControls } from '../text';
 import type { AuditRecord } from '../types';
 import { Badge, Button, Loaded, Message } from '../ui';
+import { readUser, readUsers } from '../users/list';
 import { userName } from '../users/name';
 import { fieldName, fieldValue } from './fields';
 import { type Mention, type Part, actorOf, partsOf, sentenceOf, withoutEmptyName } from './sentence';
@@ -38,12 +40,15 @@ function lookUp({ kind, id }: Mention): { name?: string; href?: string } {
   if (kind === 'policy') return { name: `policy version ${id}` };
   if (kind === 'service') return { name: id, href: can('services:read') ? `#/services/${id}` : undefined };
   if (kind === 'recording') return { href: `#/sessions/${id}` };
-  const users = kind === 'user' && can('users:read') ? read<ListUsersResponse>('/v1/user').data?.users : undefined;
   const machine = kind === 'node' ? readMachine(id).data : undefined;
-  const user = users?.find((other) => other.id === id);
+  const user = kind === 'user' ? readMentioned(id) : undefined;
   const name = user ? userName(user) : machine?.givenName;
   return name ? { name, href: `#/${kind === 'node' ? 'nodes' : 'users'}/${id}` } : {};
 }
+
+/** The audit log can mention so many users that one list costs less than a request for each. */
+const readMentioned = (id: string) =>
+  route().page === 'audit' ? readUsers().data?.users.find((user) => user.id === id) : readUser(id).data;
 
 export function Changes({ record }: { record: AuditRecord }) {
   const [isOpen, setOpen] = useState(false);
