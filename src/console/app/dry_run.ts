@@ -90,18 +90,20 @@ export async function callReviewed<T>(request: string, options: ChangeOptions<T>
   }
 }
 
-/** Returns the risks of a request that lock people out. A request whose preview fails has none. */
-export async function lockoutsOf(request: string, options: Options = {}) {
+/** Returns the risks of a request. A request whose preview fails has none. */
+export async function risksOf(request: string, options: Options = {}) {
   const preview = await dryRun(request, options).catch(asError);
-  const risks = preview instanceof ApiError ? [] : preview.effects.risks;
-  return risks.filter((risk) => LOCKOUTS.some(({ code }) => code === risk.code));
+  return preview instanceof ApiError ? [] : preview.effects.risks;
 }
 
-/** Asks about the lockouts of requests that have not been sent, if there are any. Throws if the user declines. */
-export async function confirmLockouts(lockouts: Risk[]) {
-  const risks = LOCKOUTS.flatMap(({ code }) => lockouts.find((risk) => risk.code === code) ?? []);
-  if (risks.length > 0) await ask('', withRisks(risks), {});
+/** Asks about the risks of requests that have not been sent, if there are any. Throws if the user declines. */
+export async function confirmRisks(risks: Risk[]) {
+  if (risks.length > 0) await ask('Apply this change?', withRisks(risks), {});
 }
+
+/** Returns the first risk of each kind that locks people out. */
+export const lockoutsAmong = (risks: Risk[]) =>
+  LOCKOUTS.flatMap(({ code }) => risks.find((risk) => risk.code === code) ?? []);
 
 /** Returns a preview that has nothing but risks. */
 function withRisks(risks: Risk[]): DryRun {

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { callReviewed, question } from '../app/dry_run';
 import { forEach } from '../app/machines/bulk';
+import { deleteWithNodes } from '../app/users/deletion';
 
 Object.defineProperty(globalThis, 'sessionStorage', { value: { getItem: () => 'key' } });
 
@@ -96,4 +97,22 @@ test('a preview that a dialog has shown still asks about a lockout', async () =>
   const undo = (code) => answering('yes', callReviewed('POST /v1/undo', { shown: previewOf([code]) }));
   assert.equal((await undo('bystander')).asked.length, 0);
   assert.equal((await undo('own_access')).asked.length, 1);
+});
+
+test('the deletion of a user asks about all its nodes before it deletes the first', async () => {
+  const nodes = ['laptop', 'router'].map((id) => ({ id, givenName: id }));
+  for (const [answer, expected] of [
+    ['no', []],
+    ['yes', ['laptop', 'router', '7']],
+  ]) {
+    const deleted = [];
+    globalThis.fetch = async (url) => {
+      const isRisky = /suspend|router/.test(url);
+      if (url.includes('dry-run')) return Response.json(previewOf(isRisky ? ['last_host'] : []));
+      deleted.push(url.split('/').at(-1));
+      return Response.json({});
+    };
+    const { asked } = await answering(answer, deleteWithNodes('7', nodes));
+    assert.deepEqual([asked.length, deleted], [1, expected]);
+  }
 });

@@ -1,14 +1,14 @@
 // One request for each of many machines.
 
 import { ApiError, asError, changeSignal } from '../api';
-import { Postponed, callReviewed, confirmLockouts, lockoutsOf } from '../dry_run';
+import { Postponed, callReviewed, confirmRisks, lockoutsAmong, risksOf } from '../dry_run';
 import { type Values, showWarnings } from '../form';
 import { reload } from '../live';
 import type { Risk } from '../openapi';
 import { count, some } from '../text';
 
 /** Machine, or a user with its name in this form. */
-type Named = { id: string; givenName: string };
+export type Named = { id: string; givenName: string };
 
 /** Method with path, and body. */
 export type Request = [string, object?];
@@ -20,6 +20,8 @@ interface BulkOptions {
   warningsTitle?: string;
   /** Lockouts that only the requests together cause, so that no preview of a single one has them. */
   lockouts?: Risk[];
+  /** Kinds of risks that the user has accepted already. */
+  confirmed?: string[];
 }
 
 export const listed = (machines: Named[]) =>
@@ -39,7 +41,7 @@ export const named = (machines: Named[]) =>
 export function forEach<T extends Named>(
   machines: T[],
   request: RequestOf<T>,
-  { warningsTitle, lockouts = [] }: BulkOptions = {},
+  { warningsTitle, lockouts = [], confirmed = [] }: BulkOptions = {},
 ) {
   const done = new Set<string>();
   const warnings = new Set<string>();
@@ -49,9 +51,10 @@ export function forEach<T extends Named>(
     const keyOf = (machine: T) => JSON.stringify([machine.id, values]);
     const remaining = machines.filter((machine) => !done.has(keyOf(machine)));
     // The question about a single request comes before its change anyway, and has all of its effects.
-    const foreseen = remaining.length > 1 ? [...(await previewLockouts(remaining, request, values)), ...lockouts] : [];
-    await confirmLockouts(foreseen);
-    const accepted = new Set(foreseen.map((risk) => risk.code));
+    const risks = remaining.length > 1 ? [...(await previewRisks(remaining, request, values)), ...lockouts] : [];
+    const foreseen = lockoutsAmong(risks).filter((risk) => !confirmed.includes(risk.code));
+    await confirmRisks(foreseen);
+    const accepted = new Set([...confirmed, ...foreseen.map((risk) => risk.code)]);
     const queue = [...machines];
     // One at a time, so that each preview includes the earlier changes.
     for (const [index, machine] of queue.entries()) {
@@ -85,13 +88,13 @@ export function forEach<T extends Named>(
   };
 }
 
-async function previewLockouts<T>(machines: T[], request: RequestOf<T>, values: Values) {
+async function previewRisks<T>(machines: T[], request: RequestOf<T>, values: Values) {
   const signal = changeSignal();
   const risks: Risk[] = [];
   for (const machine of machines) {
     // The change itself reports a request that cannot be built.
     const [line, body] = (await (async () => request(machine, values))().catch(() => undefined)) ?? [];
-    if (line) risks.push(...(await lockoutsOf(line, { body })));
+    if (line) risks.push(...(await risksOf(line, { body })));
     signal.throwIfAborted();
   }
   return risks;

@@ -13,17 +13,16 @@ import {
   UserMinus,
 } from 'lucide-preact';
 import { ApiError, path } from '../api';
-import { confirmLockouts, lockoutsOf } from '../dry_run';
 import { type Values, dialogItem, showWarnings } from '../form';
 import { Entities, canSeeCreators } from '../keys/lineage';
 import { offerTakeOver } from '../keys/take_over';
 import { can, change, live } from '../live';
-import { forEach } from '../machines/bulk';
 import { findMachines } from '../machines/list';
 import { useRedraw } from '../redraw';
 import { route } from '../route';
 import { count } from '../text';
 import type { User } from '../types';
+import { deleteWithNodes } from './deletion';
 import { inviteGuest, setEndDate } from './guests';
 import { invite } from './invite';
 import { canLink, cancelLink, linkAccount } from './link';
@@ -65,10 +64,9 @@ export function userActions(user: Person) {
   ];
 }
 
-async function changeUser(request: string) {
-  const { warnings } = await change<{ warnings?: string[] }>(request);
+const showSideEffects = ({ warnings }: { warnings?: string[] }) =>
   showWarnings('The change has side effects', warnings);
-}
+const changeUser = async (request: string) => showSideEffects(await change(request));
 
 const rename = ({ id, name }: User) => ({
   title: `Rename ${name}`,
@@ -136,10 +134,7 @@ function remove(user: Person) {
     async action() {
       const own = number > 0 ? await findMachines({ q: `userid:${id}` }) : [];
       if (own.length > number) throw new ApiError('the user has added another node; reopen this dialog');
-      // A user with nodes cannot be deleted, even in a dry run. A suspension locks out the same people.
-      if (own.length > 0) await confirmLockouts(await lockoutsOf(path`POST /v1/user/${id}/suspend`));
-      await forEach(own, (node) => [path`DELETE /v1/node/${node.id}`])({});
-      await changeUser(path`DELETE /v1/user/${id}`);
+      showSideEffects(await deleteWithNodes(id, own));
       if (route().page === 'users' && route().id) location.hash = '#/users';
     },
   };
