@@ -116,8 +116,13 @@ async function severalPages({ admin }) {
   await administer('nodes delete batch-1');
   await admin.see('1 to 100 of 119');
   await admin.field('Select batch-99').check();
+  const asksForSelected = (url) => url.searchParams.get('q')?.includes(' id:');
+  await admin.page.route(asksForSelected, (route) => route.fulfill({ status: 500, json: { detail: 'no answer' } }));
   await admin.click('Next page');
   await admin.seeRow('batch-102');
+  await admin.see(/The selected nodes of other pages could not be loaded/);
+  await admin.page.unroute(asksForSelected);
+  await admin.see(/, 1 selected/);
   await admin.field('Select batch-120').check();
   await admin.see(/, 2 selected/);
   await admin.page.reload();
@@ -133,6 +138,8 @@ async function severalPages({ admin }) {
   await admin.confirm('Remove');
   await admin.see(/^0 of \d+ nodes/);
   assert.equal((await nodes(admin)).filter((node) => node.givenName.startsWith('batch-')).length, 117);
+  await admin.visit('nodes?q=batch&page=junk');
+  await admin.see('1 to 100 of 117');
   await admin.fill('Search', '');
   for (const { id, givenName } of await nodes(admin))
     if (givenName.startsWith('batch-')) await send(admin, `DELETE /v1/node/${id}`);

@@ -86,6 +86,9 @@ async function pageOfOneUser({ admin }) {
   await admin.settle();
   admin.page.off('request', record);
   assert.deepEqual(wholeLists, []);
+  await administer('users suspend pat');
+  await admin.see('Its owner is suspended.');
+  await administer('users restore pat');
   for (const unknown of ['0', '99999', 'pat']) {
     await admin.visit(`users/${unknown}`);
     await admin.see('This user does not exist or was deleted');

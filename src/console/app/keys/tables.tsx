@@ -127,8 +127,11 @@ interface ApiKeyTableProps {
 }
 
 export function ApiKeyTable({ keys, owners, empty }: ApiKeyTableProps) {
-  const users = new Map((owners ?? readUsers().data?.users)?.map((user) => [user.id, user.name]));
-  const owner = ({ userId }: ApiKey) => (userId ? (users.get(userId) ?? `user ${userId}`) : '');
+  const users = new Map((owners ?? readUsers().data?.users)?.map((user) => [user.id, user]));
+  const owner = ({ userId }: ApiKey) => (userId ? (users.get(userId)?.name ?? `user ${userId}`) : '');
+  const rows = keys.map((key) =>
+    users.get(key.userId ?? '')?.suspendedBy ? { ...key, stopped: 'Its owner is suspended.' } : key,
+  );
   const columns = {
     Key: (key: ApiKey) => (
       <>
@@ -160,5 +163,5 @@ export function ApiKeyTable({ keys, owners, empty }: ApiKeyTableProps) {
       <Menu label={`Actions for ${name}`} items={[item, canRevoke(key) && revokeAsStolen(`api-key:${key.id}`, name)]} />
     );
   }
-  return <Table rows={keys} columns={columns} id={(key) => key.id} actions={actions} empty={empty} />;
+  return <Table rows={rows} columns={columns} id={(key) => key.id} actions={actions} empty={empty} />;
 }

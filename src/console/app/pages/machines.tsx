@@ -22,7 +22,7 @@ import { useSettled } from '../settled';
 import type { Order } from '../table';
 import { count, grouped } from '../text';
 import type { Machine } from '../types';
-import { Button, Empty, Loaded, Message, Page, Search as SearchField } from '../ui';
+import { Button, Empty, Loaded, Message, Notice, Page, Search as SearchField } from '../ui';
 import { DELETED, DeletedLink, DeletedNodes } from '../undo/deleted';
 
 const PAGE_SIZE = 100;
@@ -67,7 +67,7 @@ function useListing(): Resource<Listing> {
   const isCurrent = !!data && q === parameter('q');
   const page = last.current;
   const isEmptied = data?.machines.length === 0 && cursors.length > 0;
-  useEffect(() => void (isEmptied && setCursors(cursors.slice(0, -1))));
+  useEffect(() => void ((isEmptied || error?.location === 'query.after') && setCursors(cursors.slice(0, -1))));
   return {
     data: page && { search, page, isCurrent, error: invalid, order, cursors },
     error: invalid ? undefined : error,
@@ -108,11 +108,11 @@ function List() {
 }
 
 /** Returns the machines with these IDs that match a query. */
-function readAmong(ids: string[], q = '') {
-  if (ids.length === 0) return [];
+function readAmong(ids: string[], q = ''): Resource<Machine[]> {
+  if (ids.length === 0) return { data: [] };
   const wanted = new Set(ids);
-  const { data } = readFound({ q: ids.length > IDS_PER_REQUEST ? q : `${q} id:${ids}` });
-  return data?.filter((machine) => wanted.has(machine.id));
+  const { data, error } = readFound({ q: ids.length > IDS_PER_REQUEST ? q : `${q} id:${ids}` });
+  return { data: data?.filter((machine) => wanted.has(machine.id)), error };
 }
 
 function useSelection({ search, page, isCurrent }: Listing) {
@@ -124,20 +124,20 @@ function useSelection({ search, page, isCurrent }: Listing) {
     mayBeElsewhere.filter((id) => !here.some((machine) => machine.id === id)),
     search.q,
   );
-  const chosen = isCurrent && elsewhere ? [...here, ...elsewhere] : [];
+  const chosen = isCurrent && elsewhere.data ? [...here, ...elsewhere.data] : [];
   const select = (some: Machine[], isSelected: boolean) => {
     const next = new Set(selected);
     some.forEach(({ id }) => (isSelected ? next.add(id) : next.delete(id)));
     setSelected(!isSelected && some === page.machines ? new Set() : next);
   };
   const selectMatching = async () => select(await findMachines(search), true);
-  return { selected, chosen, select, selectMatching };
+  return { selected, chosen, select, selectMatching, loadError: elsewhere.error };
 }
 
 function Overview(listing: Listing) {
   const { search, page, error, order } = listing;
   const query = parameter('q');
-  const { selected, chosen, select, selectMatching } = useSelection(listing);
+  const { selected, chosen, select, selectMatching, loadError } = useSelection(listing);
   const machines = error ? [] : page.machines;
   const hasMore = machines.every(({ id }) => selected.has(id)) && chosen.length > 0 && chosen.length < page.matching;
   const exportShown = async () =>
@@ -163,6 +163,11 @@ function Overview(listing: Listing) {
           </Button>
         )}
       </div>
+      {loadError && !live.outage && (
+        <Notice tone="bad">
+          <Message text={`The selected nodes of other pages could not be loaded: ${loadError.message}`} />
+        </Notice>
+      )}
       {machines.length > 0 && (
         <MachineTable machines={machines} order={order} onSort={setOrder} selected={selected} select={select} />
       )}

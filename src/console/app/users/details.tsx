@@ -104,7 +104,7 @@ function Machines({ user }: { user: Person }) {
   return (
     <Section
       title="Nodes"
-      actions={hasSome && <a href={link('nodes', { q: `user:${user.name}` })}>Manage these nodes</a>}
+      actions={hasSome && <a href={link('nodes', { q: `userid:${user.id}` })}>Manage these nodes</a>}
     >
       <Loaded from={readFound({ q: `userid:${user.id}` })} show={show} />
     </Section>
