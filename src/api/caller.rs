@@ -238,8 +238,8 @@ impl Caller {
                     .to_owned()
             }
             _ if self.is_limited_key() && Rights::read(Area::Users).covers(needed) => {
-                "the API key is limited to users or tags; specify the user by ID, or use a key \
-                 without this limit"
+                "an API key that is limited to users or tags cannot read users; use a key without \
+                 this limit, or specify the user by ID if the command is about nodes or keys"
                     .to_owned()
             }
             Some(_) | None => {

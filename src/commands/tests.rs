@@ -157,7 +157,7 @@ fn serve_edited(
     let layer = from_fn(move |request: Request, next: Next| async move {
         let is_edited = request.uri().path() == path;
         let response = next.run(request).await;
-        if !is_edited {
+        if !is_edited || response.status().is_server_error() {
             return response;
         }
         let bytes = to_bytes(response.into_body(), usize::MAX).await.unwrap();

@@ -16,7 +16,7 @@ use super::users::label;
 use crate::client::ApiClient;
 use crate::context::Context;
 use crate::lockout::caller_last;
-use crate::table::Table;
+use crate::table::{Cell, Table};
 use crate::targets::{Kind, Target, for_each, is_key};
 use crate::time;
 
@@ -191,14 +191,17 @@ async fn list(names: &[String], context: &mut Context<'_, '_>) -> anyhow::Result
         true => if_allowed(context.api()?, LIST_USERS.call([])).await?.map(|list| list.users),
         false => None,
     };
-    let labels =
-        BTreeMap::from_iter(users.iter().flatten().map(|user| (user.id.to_string(), label(user))));
-    let user_name = |id: &String| labels.get(id).unwrap_or(id).clone();
+    let users = BTreeMap::from_iter(users.iter().flatten().map(|user| (user.id.to_string(), user)));
+    let user_name = |id: &String| users.get(id).map_or_else(|| id.clone(), |user| label(user));
     for key in &keys {
+        let user = key.user_id.as_ref().and_then(|id| users.get(id));
         let cells = [
             key.id.to_string().into(),
             key.prefix.as_str().into(),
-            time::expiry(key.expiration, "-"),
+            match shows_use && user.is_some_and(|user| !user.suspended_by.is_empty()) {
+                true => Cell::status("stopped", false),
+                false => time::expiry(key.expiration, "-"),
+            },
             time::shown(key.created_at).into(),
             time::shown(key.last_seen).into(),
             scopes(key).into(),

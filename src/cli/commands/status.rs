@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use clap::Args;
 use hydrascale_api_types::access::{LIST_ACCESS_REQUESTS, RequestState};
 use hydrascale_api_types::cluster::{ClusterReport, GET_CLUSTER_STATUS};
@@ -22,6 +22,9 @@ use super::nodes::is_expired;
 use crate::client::{ApiClient, ClientError};
 use crate::context::Context;
 use crate::plural::counted;
+
+/// Maximum number of offline routes that the overview names.
+const NAMED_MAX: usize = 3;
 
 /// Arguments of `status` and `cluster status`.
 #[derive(Clone, Copy, Debug, Args)]
@@ -63,6 +66,9 @@ struct RouteCounts {
     awaiting_approval: usize,
     /// Approved routes that no online node serves.
     offline: usize,
+    /// The first of these.
+    #[serde(skip)]
+    named: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -79,14 +85,17 @@ struct ClusterHealth {
 pub async fn run(args: StatusArgs, context: &mut Context<'_, '_>) -> anyhow::Result<()> {
     let status = Status::fetch(context.api()?).await?;
     context.out.result(&status.render(), &status)?;
-    if status.routes.is_none() {
+    let lacks_cluster = status.cluster.is_none() && status.tailnet == FIRST_TAILNET_NAME;
+    if status.routes.is_none() || lacks_cluster {
         context.out.hint(
             "This overview shows only what you have permission to read (see `hydrascale whoami`).",
         );
     }
     let Some(cluster) = status.cluster else {
         ensure!(!args.check, "--check needs the scope cluster:read in the first tailnet");
-        return Ok(());
+        // Unlike the reads above, this one needs a quorum.
+        let confirmed = context.api()?.call(GET_SESSION.call([])).await;
+        return confirmed.map(drop).context("this overview may be out of date");
     };
     ensure!(
         cluster.quorum,
@@ -169,8 +178,12 @@ impl Status {
                 "Clients: {count} outdated (see `hydrascale nodes list --outdated`)"
             ));
         }
-        if let Some(count @ 1..) = self.routes.as_ref().map(|routes| routes.offline) {
-            lines.push(format!("Routes:  {count} offline (see `hydrascale routes list`)"));
+        if let Some(RouteCounts { offline: count @ 1.., named, .. }) = &self.routes {
+            let more = if *count > named.len() { ", ..." } else { "" };
+            let named = named.join(", ");
+            lines.push(format!(
+                "Routes:  {count} offline: {named}{more} (see `hydrascale routes list`)"
+            ));
         }
         let routes = self.routes.as_ref().map(|routes| routes.awaiting_approval);
         let approvals = self.nodes.as_ref().map(|nodes| nodes.awaiting_approval);
@@ -217,7 +230,9 @@ impl RouteCounts {
                 }
             }
         }
-        Self { awaiting_approval: waiting.len(), offline: approved.difference(&online).count() }
+        let offline = &approved - &online;
+        let named = offline.iter().take(NAMED_MAX).map(|route| (*route).to_owned()).collect();
+        Self { awaiting_approval: waiting.len(), offline: offline.len(), named }
     }
 }
 

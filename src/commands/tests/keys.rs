@@ -31,6 +31,15 @@ fn with_sessions() -> Replica {
 }
 
 #[test]
+fn the_keys_of_a_suspended_user_are_listed_as_stopped() {
+    let replica = with_sessions();
+    run(&replica, "users suspend bob --force").unwrap();
+    let table = run(&replica, "apikeys list").unwrap();
+    assert!(row(&table, "bob").contains("stopped"), "{table}");
+    assert!(!row(&table, "alice").contains("stopped"), "{table}");
+}
+
+#[test]
 fn one_table_has_every_kind_of_credential_with_its_owner_and_its_rights_in_words() {
     let replica = with_sessions();
     for line in [

@@ -36,7 +36,9 @@ fn the_status_counts_all_nodes_and_fetches_only_the_routers() {
 #[test]
 fn the_status_shows_routes_that_need_approval_or_are_offline() {
     let replica = Replica::start(async |socket| serve(office().await, socket));
-    for (verb, expected) in [("revoke", "route approval"), ("approve", " offline (see")] {
+    for (verb, expected) in
+        [("revoke", "route approval"), ("approve", "1 offline: 10.1.0.0/16 (see")]
+    {
         run(&replica, &format!("routes {verb} router 10.1.0.0/16 -y")).unwrap();
         let out = run(&replica, "status").unwrap();
         assert!(out.contains(expected), "{out}");
@@ -96,6 +98,38 @@ fn a_check_fails_if_the_key_cannot_see_the_cluster() {
     assert_eq!(call(&member, "hydrascale status", "").0, 0);
     let (code, _, err) = call(&member, "hydrascale status --check", "");
     assert!(code == 1 && err.contains("cluster:read"), "{err}");
+}
+
+#[test]
+fn a_caller_who_cannot_see_the_cluster_still_learns_that_the_quorum_is_lost() {
+    let replica = Replica::start(async |socket| {
+        let world = office().await;
+        world.control.set_available(false);
+        let limit = |session: &mut Value| session["permissions"] = json!(["devices:core:read"]);
+        serve_edited(world, socket, "/api/v1/session", limit);
+    });
+    let (code, out, err) = call(&replica.environment, "hydrascale status", "");
+    assert!(code == 1 && out.contains("Nodes:   6"), "{out}{err}");
+    assert!(err.contains("only what you have permission") && err.contains("out of date"), "{err}");
+}
+
+#[test]
+fn a_limited_key_can_list_the_outdated_nodes_that_its_status_counts() {
+    let server = Runtime::new().unwrap();
+    let (key, address) = server.block_on(async {
+        let world = office().await;
+        world.propose(op::report_hostinfo(1, r#"{"IPNVersion": "1.90.0"}"#)).await;
+        world.ok("PATCH", "/settings", json!({"node.client_version.recommended": "1.102.5"})).await;
+        let body = json!({"scopes": ["devices:core:read", "user:1"], "lifetimeMs": 3_600_000});
+        let key = world.ok("POST", "/apikey/scoped", body).await["apiKey"].take();
+        (key.as_str().unwrap().to_owned(), serve_with_keys(world).await)
+    });
+    let limited =
+        environment(&[("HYDRASCALE_CLI_ADDRESS", &address), ("HYDRASCALE_CLI_API_KEY", &key)]);
+    for (command, expected) in [("status", "1 outdated"), ("nodes list --outdated", "laptop")] {
+        let (code, out, err) = call(&limited, &format!("hydrascale {command}"), "");
+        assert!(code == 0 && out.contains(expected), "{out}{err}");
+    }
 }
 
 #[test]

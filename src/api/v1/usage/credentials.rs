@@ -78,7 +78,8 @@ impl View<'_> {
         let granted = Rights::of_key(key, self.state);
         let user = key.user_id.and_then(|id| self.state.user(id));
         let is_member = key.is_session && user.is_some_and(|user| !user.is_suspended());
-        let owners = key.scopes.iter().filter(|scope| is_owner_scope(scope));
+        let owners =
+            key.scopes.iter().filter(|scope| granted != Rights::NONE && is_owner_scope(scope));
         let rights = match granted == Rights::NONE && is_member {
             true => "manage own nodes and requests".to_owned(),
             false => with_names(in_words(granted), "only for", &Vec::from_iter(owners.cloned())),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use clap::{Args, ValueEnum};
 use hydrascale_api_types::NodeJson;
 use hydrascale_api_types::v2::OWN_TAILNET;
@@ -88,7 +89,9 @@ impl Filter {
     ) -> anyhow::Result<(Vec<NodeJson>, BTreeMap<String, DeviceJson>)> {
         let mut devices = BTreeMap::new();
         if needs_devices || self.os.is_some() {
-            let answer = context.api()?.call(LIST_DEVICES.call([&OWN_TAILNET])).await?;
+            let answer = context.api()?.call(LIST_DEVICES.call([&OWN_TAILNET])).await;
+            let answer =
+                answer.context("cannot read the systems and client versions of the nodes")?;
             devices.extend(answer.devices.into_iter().map(|device| (device.id.clone(), device)));
         }
         nodes.retain(|node| self.selects(node, devices.get(&node.id.to_string())));

@@ -2,6 +2,7 @@
 
 use clap::{Args, ValueEnum};
 use hydrascale_api_types::nodes::LIST_NODES;
+use hydrascale_api_types::session::GET_SESSION;
 use hydrascale_api_types::v2::devices::DeviceJson;
 use hydrascale_api_types::{NodeJson, UserJson};
 use hydrascale_net::clock;
@@ -214,7 +215,7 @@ pub(super) async fn run(
     };
     let is_narrow = old_columns.is_none() && !args.wide && !context.is_headscale();
     let columns = match args.columns.as_slice() {
-        [] if is_narrow && args.filter.outdated => OUTDATED,
+        [] if is_narrow && args.filter.outdated && reads_devices(context).await? => OUTDATED,
         columns => columns,
     };
     let needs_devices = columns.iter().any(|column| column.needs_device());
@@ -236,6 +237,11 @@ pub(super) async fn run(
     let mut table = table(&[old_columns.unwrap_or(TODAY), tags].concat(), &nodes);
     table.optional_column("No access", &nodes, no_access_reason);
     context.out.list(&table, &nodes)
+}
+
+/// Returns false for a key that is limited to users or tags, which cannot read the devices of API v2.
+async fn reads_devices(context: &mut Context<'_, '_>) -> anyhow::Result<bool> {
+    Ok(context.api()?.call(GET_SESSION.call([])).await?.limited_to.is_empty())
 }
 
 fn table(columns: &[Column], nodes: &[NodeJson]) -> Table {
