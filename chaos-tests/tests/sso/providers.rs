@@ -17,7 +17,7 @@ use crate::sso::checks::{EXPIRY, LIFETIME, alarm, audited, online};
 const ZITADEL: &str = "
   providers:
     zitadel:
-      issuer: http://localhost:9998/
+      issuer: http://127.0.0.1:9998/
       client_id: web
       admit_all: true
       client_secret_path: ../zitadel.secret
@@ -70,7 +70,7 @@ pub(crate) async fn two_providers(context: Context) -> Result<()> {
     sso.tailnet.route_to_next().await?;
     sso.browser.click("Connect this device").await?;
     let node = online(&mut sso.tailnet, &laptop, "test-user2@zitadel.ch", LIFETIME).await?;
-    ensure!(node["user"]["providerId"] == "http://localhost:9998/id2", "{node}");
+    ensure!(node["user"]["providerId"] == "http://127.0.0.1:9998/id2", "{node}");
 
     // The same subject at another issuer is another user.
     let phone = sso.join("phone", "id2", "").await?;
