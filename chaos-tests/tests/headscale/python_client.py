@@ -10,7 +10,8 @@ import os
 import sys
 from datetime import UTC, datetime, timedelta
 
-from aiohttp import ClientSession
+from aiohttp import ClientSession, web
+from aiohttp.test_utils import RawTestServer
 from tailscale import Tailscale, models
 from tailscale.exceptions import TailscaleResponseError
 
@@ -21,15 +22,13 @@ POLICY = """{
 
 # Parts of the names of the calls that must be refused as unsupported.
 UNSUPPORTED = (
-    "approve_user audit_logs aws contact flow_logs invite log_stream oauth_app "
-    "posture_integration preview update_device_posture_attributes"
+    "approve_user audit_logs aws contact flow_logs invite log_stream_status oauth_app "
+    "posture_integration preview"
 ).split()
 
 # Arguments of those calls by their names, if a text does not serve.
 NOW = datetime.now(UTC).replace(microsecond=0)
 ARGUMENTS = {
-    "attributes": {},
-    "configuration": models.LogStreamConfiguration(destination_type="splunk"),
     "end": NOW,
     "log_type": "configuration",
     "start": NOW,
@@ -106,6 +105,19 @@ async def webhooks(api):
     equal(await api.webhooks(), [])
 
 
+async def log_streams(api):
+    async def accept(request):
+        await request.read()
+        return web.Response()
+
+    async with RawTestServer(accept) as receiver:
+        wanted = models.LogStreamConfiguration(destination_type="splunk", url=str(receiver.make_url("/")), token="token")
+        await api.set_log_stream_configuration("configuration", wanted)
+        stored = await api.log_stream_configuration("configuration")
+        equal((stored.destination_type, stored.url, stored.token), ("splunk", wanted.url, None))
+        await api.disable_log_streaming("configuration")
+
+
 async def devices(api):
     [node] = await api.devices()
     await api.authorize_device(node, authorized=True)
@@ -122,6 +134,8 @@ async def devices(api):
     equal((posture.attributes["custom:tier"], posture.expiries), (3, {"custom:tier": expiry}))
     await api.delete_device_posture_attribute(node, "custom:tier")
     equal((await api.device_posture_attributes(node)).expiries, {})
+    await api.update_device_posture_attributes({node: {"custom:tier": models.DevicePostureAttributeUpdate(4)}})
+    equal((await api.device_posture_attributes(node)).attributes["custom:tier"], 4)
     await services(api, node)
     await api.expire_device_key(node)
     await api.delete_device(node)
@@ -179,7 +193,7 @@ async def expect_unsupported(name, call):
 async def main():
     async with ClientSession() as session:
         api = Recorder(Tailscale(api_key=os.environ["API_KEY"], session=Session(session), request_timeout=30))
-        for group in (policy, dns, settings, keys, webhooks, devices, users):
+        for group in (policy, dns, settings, keys, webhooks, log_streams, devices, users):
             await group(api)
         api.called |= await tailnets(Session(session))
         calls = dict(inspect.getmembers(api.client, inspect.iscoroutinefunction))
