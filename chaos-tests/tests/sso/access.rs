@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use hydrascale_kit::network::netns;
 use hydrascale_kit::tailnet::Tailnet;
 use hydrascale_kit::traffic::flow::Flow;
-use hydrascale_kit::{Context, ssh};
+use hydrascale_kit::{Context, ssh, wait};
 use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
@@ -51,18 +51,20 @@ pub(crate) async fn ends_without_quorum(context: Context) -> Result<()> {
     ensure!(granted.to_string().contains("can outlast"), "{granted}");
     let to_db = Flow::open(&laptop, "db").await?;
     let to_server = Flow::open(&laptop, "server").await?;
-    let login = ssh::run(&laptop, "echo started; sleep 600")?;
+    let mut login = ssh::run(&laptop, "echo started; sleep 600")?;
     ssh::line_with(&login, "started").await?;
 
     context.step("the access ends on the last replica");
     tailnet.cluster.kill(1).await?;
     tailnet.cluster.kill(2).await?;
     ensure!(Instant::now() < earliest, "the access has ended before the quorum");
+    ensure!(login.try_status().is_none(), "the SSH session has ended before the access");
     let last = to_db.last_byte().await?;
     let offset = last.saturating_duration_since(earliest);
     context.measured("last byte after the end of the access", format!("{offset:.0?}"));
     ensure!(last + TOLERANCE > earliest && last < latest, "ended after {offset:?}");
-    ssh::line_with(&login, "revoked").await?;
+    // The client may close the connection before it has sent the reason.
+    wait::until("the SSH session ends", TOLERANCE, async || login.try_status()).await?;
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let api = laptop.local_api();
     let dialled = timeout(TOLERANCE, api.dial("server", listener.local_addr()?.port())).await;
