@@ -212,7 +212,9 @@ class Compose(Test):
         """Creates the image of HAProxy from Debian's program, with the user and the command of the official image."""
         program = shutil.which("haproxy")
         archive = self.directory / "haproxy.tar"
-        run("tar", "--create", "--dereference", "--no-recursion", "--file", archive, "/tmp", program, *re.findall(r"/\S+", run("ldd", program)))
+        # The loader needs its cache for libraries outside the standard directories.
+        files = ["/tmp", "/etc/ld.so.cache", program, *re.findall(r"/\S+", run("ldd", program))]
+        run("tar", "--create", "--dereference", "--no-recursion", "--file", archive, *files)
         command = json.dumps([program, "-W", "-db", "-f", "/usr/local/etc/haproxy/haproxy.cfg"])
         run("podman", "import", f"--change=CMD {command}", "--change=USER 99", archive, self.compose("config --images haproxy").strip())
 
