@@ -90,10 +90,11 @@ export async function callReviewed<T>(request: string, options: ChangeOptions<T>
   }
 }
 
-/** Returns the risks of a request. A request whose preview fails has none. */
-export async function risksOf(request: string, options: Options = {}) {
+/** Returns the risks of a request. One that would be refused has none, and unknown effects are a risk. */
+export async function risksOf(request: string, options: Options = {}): Promise<Risk[]> {
   const preview = await dryRun(request, options).catch(asError);
-  return preview instanceof ApiError ? [] : preview.effects.risks;
+  if (!(preview instanceof ApiError)) return preview.effects.risks;
+  return isInconclusive(preview) ? [{ code: 'unknown', text: `some effects are unknown: ${preview.message}` }] : [];
 }
 
 /** Asks about the risks of requests that have not been sent, if there are any. Throws if the user declines. */

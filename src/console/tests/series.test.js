@@ -101,18 +101,27 @@ test('a preview that a dialog has shown still asks about a lockout', async () =>
 
 test('the deletion of a user asks about all its nodes before it deletes the first', async () => {
   const nodes = ['laptop', 'router'].map((id) => ({ id, givenName: id }));
-  for (const [answer, expected] of [
-    ['no', []],
-    ['yes', ['laptop', 'router', '7']],
+  const preview = (...codes) => Response.json(previewOf(codes));
+  const failure = () => Response.json({}, { status: 500 });
+  for (const [suspension, router, codes] of [
+    [() => preview('last_host'), () => preview('last_host'), 'last_host'],
+    [preview, () => preview('takeover'), 'takeover'],
+    [failure, () => preview('last_host'), 'unknown,last_host'],
+    [preview, failure, 'unknown'],
   ]) {
-    const deleted = [];
-    globalThis.fetch = async (url) => {
-      const isRisky = /suspend|router/.test(url);
-      if (url.includes('dry-run')) return Response.json(previewOf(isRisky ? ['last_host'] : []));
-      deleted.push(url.split('/').at(-1));
-      return Response.json({});
-    };
-    const { asked } = await answering(answer, deleteWithNodes('7', nodes));
-    assert.deepEqual([asked.length, deleted], [1, expected]);
+    for (const [answer, expected] of [
+      ['no', []],
+      ['yes', ['laptop', 'router', '7']],
+    ]) {
+      const deleted = [];
+      globalThis.fetch = async (url) => {
+        if (url.includes('dry-run'))
+          return (url.includes('suspend') ? suspension : url.includes('router') ? router : preview)();
+        deleted.push(url.split('/').at(-1));
+        return Response.json({});
+      };
+      const { asked } = await answering(answer, deleteWithNodes('7', nodes));
+      assert.deepEqual([asked.map((one) => one.codes), deleted], [[codes], expected]);
+    }
   }
 });

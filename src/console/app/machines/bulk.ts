@@ -20,7 +20,7 @@ interface BulkOptions {
   warningsTitle?: string;
   /** Lockouts that only the requests together cause, so that no preview of a single one has them. */
   lockouts?: Risk[];
-  /** Kinds of risks that the user has accepted already. */
+  /** Kinds of risks that the user has accepted, if the caller has previewed all requests itself. */
   confirmed?: string[];
 }
 
@@ -41,7 +41,7 @@ export const named = (machines: Named[]) =>
 export function forEach<T extends Named>(
   machines: T[],
   request: RequestOf<T>,
-  { warningsTitle, lockouts = [], confirmed = [] }: BulkOptions = {},
+  { warningsTitle, lockouts = [], confirmed }: BulkOptions = {},
 ) {
   const done = new Set<string>();
   const warnings = new Set<string>();
@@ -51,10 +51,10 @@ export function forEach<T extends Named>(
     const keyOf = (machine: T) => JSON.stringify([machine.id, values]);
     const remaining = machines.filter((machine) => !done.has(keyOf(machine)));
     // The question about a single request comes before its change anyway, and has all of its effects.
-    const risks = remaining.length > 1 ? [...(await previewRisks(remaining, request, values)), ...lockouts] : [];
-    const foreseen = lockoutsAmong(risks).filter((risk) => !confirmed.includes(risk.code));
+    const previews = remaining.length > 1 && !confirmed;
+    const foreseen = previews ? lockoutsAmong([...(await previewRisks(remaining, request, values)), ...lockouts]) : [];
     await confirmRisks(foreseen);
-    const accepted = new Set([...confirmed, ...foreseen.map((risk) => risk.code)]);
+    const accepted = new Set(confirmed ?? foreseen.map((risk) => risk.code));
     const queue = [...machines];
     // One at a time, so that each preview includes the earlier changes.
     for (const [index, machine] of queue.entries()) {
@@ -88,7 +88,8 @@ export function forEach<T extends Named>(
   };
 }
 
-async function previewRisks<T>(machines: T[], request: RequestOf<T>, values: Values) {
+/** Returns the risks that each request has on its own. */
+export async function previewRisks<T>(machines: T[], request: RequestOf<T>, values: Values) {
   const signal = changeSignal();
   const risks: Risk[] = [];
   for (const machine of machines) {
