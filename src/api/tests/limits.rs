@@ -4,6 +4,7 @@ use axum::body::Body;
 use axum::http::Request;
 use axum::response::Response;
 use http_body_util::BodyExt;
+use hydrascale_proto::state::v1::RegisterNode;
 use tower::ServiceExt;
 
 use crate::limits::{EXPENSIVE_MAX, REQUESTS_MAX};
@@ -40,6 +41,35 @@ async fn a_caller_with_too_many_unfinished_requests_is_refused_alone() {
         unread.pop();
         assert_eq!(get(path, &key).await.status(), 200);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_long_selection_of_nodes_is_an_expensive_request() {
+    let tailnet = TestTailnet::new().await;
+    tailnet.user("alice").await;
+    for number in 1..=251_u16 {
+        let node = RegisterNode {
+            machine_key: number.to_be_bytes().repeat(16).into(),
+            node_key: (!number).to_be_bytes().repeat(16).into(),
+            hostinfo_json: format!(r#"{{"Hostname": "host{number}"}}"#).into(),
+            entropy: number.into(),
+            ..tailnet.registration(1, &[]).await
+        };
+        tailnet.propose(node).await;
+    }
+    let key = tailnet.api_key(1, None).await;
+    let get = client(&tailnet);
+    let mut unread = Vec::new();
+    for _ in 0..EXPENSIVE_MAX {
+        unread.push(get("/audit", &key).await);
+    }
+    for (query, status) in
+        [("routes=true&counts=true", 200), ("name=host7", 200), ("user=alice", 429)]
+    {
+        assert_eq!(get(&format!("/node?{query}"), &key).await.status(), status, "{query}");
+    }
+    unread.pop();
+    assert_eq!(get("/node?user=alice", &key).await.status(), 200);
 }
 
 #[tokio::test(start_paused = true)]

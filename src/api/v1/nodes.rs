@@ -28,6 +28,10 @@ use crate::error::{ApiError, ApiResult, ErrorKind};
 use crate::list_edit::ListEdit;
 use crate::routes::{Path, Routes};
 
+/// Maximum number of selected nodes whose encoding does not count as an expensive request. Commands
+/// that revoke a node or a route look it up first, and must not wait for the caller's other work.
+const SHORT_LIST_MAX: usize = 250;
+
 pub(crate) fn routes() -> Routes {
     Routes::default()
         .serve_raw(endpoints::LIST_NODES, list)
@@ -70,7 +74,9 @@ async fn list(call: Call, _: Path<0>, _: RawBody<NoBody>) -> ApiResult<Response>
     }
     let caller = call.caller().clone();
     let now = call.now();
-    let list = run_blocking(move || {
+    let selected_from = Arc::clone(&state);
+    let select = move || {
+        let state = selected_from;
         let mut nodes = match (named, user) {
             (Some(id), _) => Vec::from_iter(id.and_then(|id| state.node(id))),
             (None, Some(user)) => state.nodes_by_user(user).collect(),
@@ -84,15 +90,21 @@ async fn list(call: Call, _: Path<0>, _: RawBody<NoBody>) -> ApiResult<Response>
                 && (!needs_routes || has_unapproved_route(node))
                 && caller.sees(node.user_id, &node.tags)
         });
-        let routes = route_table(&state, nodes.iter().map(|node| &***node));
-        let encode = |node: &Arc<Node>| NodeJson::new(&state, node, NodeView::List(&routes), now);
         let seen = state.nodes().filter(|node| caller.sees(node.user_id, &node.tags));
         let counts = has_counts.then(|| count(&state, seen, now));
-        Json(NodesResponse { nodes: nodes.into_iter().map(encode).collect(), counts })
-            .into_response()
+        (Vec::from_iter(nodes.into_iter().cloned()), counts)
+    };
+    let (nodes, counts) = run_blocking(select).await?;
+    let is_short = nodes.len() <= SHORT_LIST_MAX;
+    let respond = run_blocking(move || {
+        let routes = route_table(&state, nodes.iter().map(AsRef::as_ref));
+        let encode = |node: &Arc<Node>| NodeJson::new(&state, node, NodeView::List(&routes), now);
+        Json(NodesResponse { nodes: nodes.iter().map(encode).collect(), counts }).into_response()
     });
-    let list = async { list.await.into_response() };
-    Ok(call.run_as_expensive(list).await)
+    match is_short {
+        true => respond.await,
+        false => Ok(call.run_as_expensive(async { respond.await.into_response() }).await),
+    }
 }
 
 fn count<'a>(
