@@ -22,7 +22,9 @@ pub(super) fn count<'a>(state: &State, subjects: impl Iterator<Item = Subject<'a
             let is_readable = subject.has_details || !property.is_detail;
             *count += usize::from(is_readable && (property.holds)(&subject));
         }
-        users.add(subject.owner().map_or("", |user| &user.name));
+        if let Some(user) = subject.owner() {
+            users.add(if user.name.is_empty() { &user.email } else { &user.name });
+        }
         subject.node.tags.iter().for_each(|tag| tags.add(tag));
         systems.add(subject.system());
         versions.add(subject.version());

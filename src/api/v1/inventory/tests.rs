@@ -1,6 +1,7 @@
 use std::collections::BTreeSet;
 
 use hydrascale_cluster::testing::op;
+use hydrascale_proto::state::v1::CreateUser;
 use hydrascale_types::NodeId;
 use serde_json::{Value, json};
 
@@ -118,6 +119,21 @@ async fn the_count_of_a_facet_is_the_number_of_nodes_that_its_word_finds() {
             assert_eq!(found["matching"], *count, "{key}:{value}");
         }
     }
+}
+
+#[tokio::test]
+async fn a_user_without_a_name_is_counted_under_their_address() {
+    let tailnet = three_nodes().await;
+    let nameless = CreateUser {
+        email: "dana@example.com".to_owned(),
+        provider: "oidc".to_owned(),
+        provider_id: "https://id.example/4".to_owned(),
+        ..CreateUser::default()
+    };
+    tailnet.propose(nameless).await;
+    tailnet.propose(tailnet.registration(4, &[]).await).await;
+    let (_, page) = search(&tailnet, "q=user:dana@example.com&facets=true").await;
+    assert_eq!([&page["matching"], &page["facets"]["users"]["dana@example.com"]], [1, 1]);
 }
 
 #[tokio::test]
