@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context as _, bail};
 use clap::{Args, Subcommand};
 use hydrascale_api_types::NodeJson;
-use hydrascale_api_types::nodes::{GET_NODE, LIST_NODES, RoutesRequest, SET_APPROVED_ROUTES};
+use hydrascale_api_types::nodes::{LIST_NODES, RoutesRequest, SET_APPROVED_ROUTES};
 use ipnet::IpNet;
 use serde::Serialize;
 
@@ -112,8 +112,6 @@ async fn list(
     context: &mut Context<'_, '_>,
 ) -> anyhow::Result<()> {
     if let Some(id) = nodes::find_filter(context.api()?, node.as_deref()).await? {
-        // An unknown node is an error, unlike a node without routes.
-        context.api()?.call(GET_NODE.call([&id])).await?;
         routes.retain(|route| route.node.id == id);
     }
     let (owner, approved) =

@@ -55,6 +55,16 @@ fn routes_are_listed_by_node_name_and_their_ids_need_wide() {
 }
 
 #[test]
+fn an_unknown_node_is_an_error_and_a_node_without_routes_is_not() {
+    let replica = start();
+    for command in ["routes list", "nodes list-routes"] {
+        let error = run(&replica, &format!("{command} -i 999")).unwrap_err();
+        assert!(error.contains("999"), "{command}: {error}");
+        run(&replica, &format!("{command} laptop")).unwrap();
+    }
+}
+
+#[test]
 fn audit_records_of_creations_show_names() {
     let replica = start();
     for (line, name) in [

@@ -120,14 +120,19 @@ pub(super) async fn find_id_with_deleted(api: &ApiClient, text: &str) -> anyhow:
     only_id("node", text, &ids)
 }
 
-/// Like [`find_id`] for a filter, in which headscale's id 0 stands for all nodes.
+/// Like [`find_id`] for a filter, in which headscale's id 0 stands for all nodes. An unknown id is
+/// an error, unlike a node for which nothing is found.
 pub(crate) async fn find_filter(
     api: &ApiClient,
     text: Option<&str>,
 ) -> anyhow::Result<Option<u64>> {
     match text {
         None | Some("0" | "id:0") => Ok(None),
-        Some(text) => Ok(Some(find_id(api, text).await?)),
+        Some(text) => {
+            let id = find_id(api, text).await?;
+            api.call(GET_NODE.call([&id])).await?;
+            Ok(Some(id))
+        }
     }
 }
 
